@@ -32,6 +32,7 @@ func TestReleasedSuites(t *testing.T) {
 			if release.Format == ledger.Format7 {
 				dropSupersededStreamCases(t, clients)
 			}
+			renamePrivatePythonModules(t, clients+"/python")
 			t.Run("python", func(t *testing.T) { runPythonSuite(t, binary, clients+"/python/tests") })
 			t.Run("typescript", func(t *testing.T) { runTypeScriptSuite(t, binary, clients+"/typescript/quorate") })
 			t.Run("go", func(t *testing.T) { runGoSuite(t, clients+"/durable", goFlags) })

@@ -9,5 +9,5 @@
 //     once therefore does not reach the limit.
 //   - If none of them returns for [HungAfter], they count as hung, and the worker stops with [ErrHung].
 //
-// The Python and TypeScript SDKs have the same rules, in _abandoned.py and abandoned.ts.
+// The Python and TypeScript SDKs have the same rules, in abandoned.py and abandoned.ts.
 package abandon

@@ -1,4 +1,4 @@
-// Package netdial opens a client's connections to nodes. _dial.py and dial.ts implement the same rules for the other
+// Package netdial opens a client's connections to nodes. dial.py and dial.ts implement the same rules for the other
 // SDKs, and the tables in testdata test all three. TestClientRoutes in chaos/e2e/interop runs routes.json.
 //
 // # Routes

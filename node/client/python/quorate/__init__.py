@@ -96,8 +96,7 @@ Outside strict mode
 """
 
 from ._app import App
-from ._context import AsyncContext, Context, Handoff, Reservation
-from ._effects import Verdict
+from ._core.options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
 from ._errors import (
     Cancelled,
     ConfigError,
@@ -115,14 +114,15 @@ from ._errors import (
     UnavailableError,
     WaitTimeoutError,
 )
-from ._keyed import KeyHandle, Message
-from ._middleware import AttemptInfo, Middleware, StepInfo
-from ._options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
-from ._proxy import Proxy, SharedProxy
-from ._query import BulkResult
+from ._proxy.settings import Proxy, SharedProxy
 from ._records import Event, File, Step, Ticket
-from ._rules import Limit
-from ._task import Handle, Task
+from ._steps.middleware import AttemptInfo, Middleware, StepInfo
+from ._tasks.keyed import KeyHandle, Message
+from ._tasks.query import BulkResult
+from ._tasks.rules import Limit
+from ._tasks.task import Handle, Task
+from ._worker.context import AsyncContext, Context, Handoff, Reservation
+from ._worker.effects import Verdict
 
 __all__ = [
     "App",

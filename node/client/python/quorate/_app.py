@@ -12,23 +12,23 @@ import threading
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Literal, Protocol, TypeVar, Unpack, overload
 
-from ._abandoned import bound_exit
-from ._attempt import block, bridge
-from ._code import code_digest
-from ._config import log, resolve
-from ._context import AsyncContext, Context
-from ._effects import EffectHandler, RollbackHandler, Verdict, VerifyHandler
+from ._core.config import log, resolve
+from ._core.options import Duration, TaskOptions, seconds
 from ._errors import HungHandlersError
-from ._handler import Handler, KeyedHandler
-from ._link import Link, io_loop, start
-from ._middleware import Middleware
-from ._options import Duration, TaskOptions, seconds
-from ._proxy import SharedProxy
-from ._query import Bulk, BulkResult, BulkVerb, FilterValue, count_tasks, list_tasks
-from ._rules import Limit, put_rule
-from ._runners import is_async
-from ._task import Handle, Task
-from ._worker import MAX_HELD, Worker, WorkerOptions
+from ._introspection.code_digest import code_digest
+from ._proxy.settings import SharedProxy
+from ._steps.middleware import Middleware
+from ._steps.runners import is_async
+from ._tasks.attempt import block, bridge
+from ._tasks.query import Bulk, BulkResult, BulkVerb, FilterValue, count_tasks, list_tasks
+from ._tasks.rules import Limit, put_rule
+from ._tasks.task import Handle, Task
+from ._transport.link import Link, io_loop, start
+from ._worker.abandoned import bound_exit
+from ._worker.context import AsyncContext, Context
+from ._worker.effects import EffectHandler, RollbackHandler, Verdict, VerifyHandler
+from ._worker.handler import Handler, KeyedHandler
+from ._worker.worker import MAX_HELD, Worker, WorkerOptions
 
 In = TypeVar("In")
 Out = TypeVar("Out")

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
 
-from ._options import Duration, seconds
+from ._core.options import Duration, seconds
 
 if TYPE_CHECKING:
-    from ._outages import Outage
+    from ._transport.outages import Outage
 
 MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
 MAX_STEP_ERROR_BYTES = 4000
@@ -22,6 +22,7 @@ UNCAUGHT_MARK = "--- uncaught error ---\n"  # in an attempt's log, it ends the h
 _TRACEBACK = "\nTraceback (most recent call last):\n"
 _CAUSE = "\nCaused by: "
 _BASES = "\nAlso matches: "
+_SDK_FOLDER = os.path.dirname(__file__) + os.sep
 
 
 class ConfigError(ValueError):
@@ -198,7 +199,7 @@ def describe_in_full(error: BaseException, status: int = 0, code: str = "") -> s
     """Returns the text that a failed step saves, and that StepError parses."""
     *_, root = causes(error)
     text = describe(error) + ("" if root is error else _CAUSE + describe(root)) + _TRACEBACK
-    frames = [f for f in traceback.extract_tb(error.__traceback__) if os.path.dirname(f.filename) != os.path.dirname(__file__)]
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(_SDK_FOLDER)]
     stack = "".join(traceback.format_list(frames)).rstrip().encode(errors="replace")
     bases = _base_classes(error, status, quote(code, errors="replace"))
     room = MAX_STEP_ERROR_BYTES - len((text + bases).encode())

@@ -25,18 +25,18 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
+from ._adapters.langgraph.calls import CALL_LABEL, DurableGraph, context_of, running_call
+from ._adapters.langgraph.nodes import copy_as, durable_nodes
+from ._adapters.langgraph.retries import latest_change, require_changes
+from ._adapters.langgraph.segment import Store
+from ._adapters.langgraph.thread import INLINE_BYTES, THREAD_ACTION, Blob, Draft, Entry, MemoryThread, Query, Thread
 from ._app import App
-from ._attempt import bridge, current
-from ._cluster import Cluster
-from ._history import Json
-from ._langgraph_calls import CALL_LABEL, DurableGraph, context_of, running_call
-from ._langgraph_members import RESUME
-from ._langgraph_nodes import copy_as, durable_nodes
-from ._langgraph_retries import latest_change, require_changes
-from ._langgraph_segment import Store
-from ._langgraph_thread import INLINE_BYTES, THREAD_ACTION, Blob, Draft, Entry, MemoryThread, Query, Thread
-from ._link import start
-from ._tool_state import check_tool_state
+from ._introspection.langgraph_members import RESUME
+from ._steps.history import Json
+from ._steps.tool_state.option import check_tool_state
+from ._tasks.attempt import bridge, current
+from ._transport.cluster import Cluster
+from ._transport.link import start
 
 __all__ = ["QuorateSaver", "durable"]
 

@@ -51,21 +51,21 @@ from agents import (
 from agents.tool import ApplyPatchTool, ComputerTool, LocalShellTool
 from agents.tool_context import ToolContext
 
-from . import _identity
-from ._agents_captures import Variables
-from ._agents_journal import Journal, Run
-from ._agents_members import AGENTS, check_run_state, check_tools
-from ._agents_model import DurableModel, DurableProvider, user_messages
-from ._agents_session import DurableSession
-from ._agents_snapshot import application_packages
-from ._agents_steps import RunSteps
-from ._agents_tool import ToolCall
-from ._context import AsyncContext, Context
+from ._adapters.openai_agents.model import DurableModel, DurableProvider, user_messages
+from ._adapters.openai_agents.session import DurableSession
+from ._adapters.openai_agents.steps import RunSteps
+from ._adapters.openai_agents.tool import ToolCall
+from ._core.frames import Frame
 from ._errors import PermanentError
-from ._frames import Frame
-from ._runners import drive
-from ._steps import Steps
-from ._tool_state import ToolState
+from ._introspection.agents_captures import Variables
+from ._introspection.agents_members import AGENTS, check_run_state, check_tools
+from ._steps import identity as _identity
+from ._steps.runners import drive
+from ._steps.steps import Steps
+from ._steps.tool_state.journal import Journal, Run
+from ._steps.tool_state.option import ToolState
+from ._steps.tool_state.snapshot import application_packages
+from ._worker.context import AsyncContext, Context
 
 __all__ = ["run", "run_sync", "run_streamed"]  # noqa: RUF022
 

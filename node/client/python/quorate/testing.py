@@ -28,18 +28,18 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, Generic, Self, TypeVar
 
-from . import _codec
 from ._app import App
-from ._attempt import NOTES_FORMAT, Attempt, block
+from ._core import codec as _codec
+from ._core.options import Duration, seconds
 from ._errors import UNCAUGHT_MARK, TaskFailedError, describe
-from ._memory import MemoryCluster
-from ._memory_keys import Key
-from ._memory_record import Record
-from ._options import Duration, seconds
+from ._memory.cluster import MemoryCluster
+from ._memory.keys import Key
+from ._memory.record import Record
 from ._records import Step
-from ._store import FINAL_STATES
-from ._task import Task
-from ._worker import Worker, WorkerOptions
+from ._steps.store import FINAL_STATES
+from ._tasks.attempt import NOTES_FORMAT, Attempt, block
+from ._tasks.task import Task
+from ._worker.worker import Worker, WorkerOptions
 
 __all__ = ["Effect", "Run", "WaitingError", "run"]
 

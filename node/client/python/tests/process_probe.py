@@ -14,13 +14,15 @@ import types
 import warnings
 from pathlib import Path
 
-ADAPTERS = ("_agents", "_langgraph", "_mcp_calls", "_proxy_httpx", "langgraph", "openai_agents")
+FRAMEWORKS = ("agents", "langgraph")  # a file whose path has one of these names may import that framework
 
 
 def import_standard_modules() -> None:
     """Loads the SDK's dependencies first, so that their own exit hooks do not count, and their members are compared."""
-    for path in Path(importlib.util.find_spec("quorate").origin).parent.rglob("*.py"):
-        for node in () if path.name.startswith(ADAPTERS) else ast.parse(path.read_text()).body:
+    package = Path(importlib.util.find_spec("quorate").origin).parent
+    for path in package.rglob("*.py"):
+        is_adapter = any(name in str(path.relative_to(package)) for name in FRAMEWORKS)
+        for node in () if is_adapter else ast.parse(path.read_text()).body:
             if isinstance(node, ast.Import):
                 for alias in node.names:
                     importlib.import_module(alias.name)

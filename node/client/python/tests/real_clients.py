@@ -40,7 +40,7 @@ from test_outage_errors import MESSAGES, caused, error_of
 
 from quorate import testing
 from quorate._errors import causes
-from quorate._outages import outage_of
+from quorate._transport.outages import outage_of
 
 
 def query_driver(connect: Callable[..., Any], port: int, sql: str, user: str = "shop", password: str = PASSWORD) -> None:

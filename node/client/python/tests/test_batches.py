@@ -10,11 +10,15 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 from unittest import mock
 
-from quorate import QuorateError, _batches, _completions, _pool, _renewals
-from quorate._attempt import LEASE_LOST, Attempt
-from quorate._cluster import Cluster, Node, Raw
-from quorate._config import Settings
-from quorate._tls import Trust
+from quorate import QuorateError
+from quorate._core.config import Settings
+from quorate._tasks.attempt import LEASE_LOST, Attempt
+from quorate._transport import batches as _batches
+from quorate._transport import pool as _pool
+from quorate._transport.cluster import Cluster, Node, Raw
+from quorate._transport.tls import Trust
+from quorate._worker import completions as _completions
+from quorate._worker import renewals as _renewals
 
 NO_LEADER = {"code": "no_leader", "status": 503, "retry": "later"}
 CANCELLED = {"code": "stale_lease", "status": 409, "state": "cancelled"}

@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import quorate
 from quorate import testing
-from quorate._proxy_calls import Route, attempt_of
-from quorate._threads import Source, origin, origin_source
+from quorate._introspection.threads import Source, origin, origin_source
+from quorate._proxy.calls import Route, attempt_of
 
 
 def route_of(t: quorate.Context) -> Route:

@@ -2,7 +2,7 @@
 
 import test_runner
 
-from quorate import _checkpoints
+from quorate._steps import checkpoints as _checkpoints
 
 
 class Checkpoints(test_runner.Case):

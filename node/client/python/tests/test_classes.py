@@ -95,7 +95,7 @@ class Handles(test_steps.Case):
 
         await self.until(has_failed)
         with (
-            mock.patch("quorate._long_poll.LONG_POLL_SECONDS", 0.01),
+            mock.patch("quorate._tasks.long_poll.LONG_POLL_SECONDS", 0.01),
             self.assertLogs("quorate", "WARNING") as logs,
             self.assertRaisesRegex(quorate.WaitTimeoutError, "OutOfStockError"),
         ):

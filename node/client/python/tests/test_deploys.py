@@ -13,8 +13,8 @@ from typing import Any
 import harness
 
 from quorate import Context
-from quorate._history import DiffersError, History, Names
-from quorate._identity import Identity, identify, of_value
+from quorate._steps.history import DiffersError, History, Names
+from quorate._steps.identity import Identity, identify, of_value
 
 
 @dataclass
@@ -208,7 +208,9 @@ class Digests(unittest.TestCase):
         def digest(prompt: str) -> bytes:
             directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
             (directory / "prompts.py").write_text(f"PROMPT = {prompt!r}")
-            (directory / "main.py").write_text("import prompts, quorate._code as c; print(c.code_digest(None, []))")
+            (directory / "main.py").write_text(
+                "import prompts, quorate._introspection.code_digest as c; print(c.code_digest(None, []))"
+            )
             return subprocess.check_output([sys.executable, directory / "main.py"])
 
         self.assertEqual(digest("a"), digest("a"))

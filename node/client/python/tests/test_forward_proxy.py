@@ -8,8 +8,8 @@ from pathlib import Path
 from unittest import mock
 from urllib.parse import urlsplit
 
-from quorate._dial import DIRECT_GRACE_SECONDS, ConnectError, Dialer, Target
-from quorate._forward_proxy import ForwardProxy, proxy_for
+from quorate._transport.dial import DIRECT_GRACE_SECONDS, ConnectError, Dialer, Target
+from quorate._transport.forward_proxy import ForwardProxy, proxy_for
 
 TABLE = Path(__file__).resolve().parents[2] / "internal/netdial/testdata/variables.json"
 

@@ -2,7 +2,7 @@
 
 import unittest
 
-from quorate._history import History, Names
+from quorate._steps.history import History, Names
 
 
 def saved(steps, marked=""):

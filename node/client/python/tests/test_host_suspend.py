@@ -15,10 +15,10 @@ from test_steps import TIMEOUT
 
 import quorate
 import quorate_worker
-from quorate import _renewals
-from quorate._attempt import LEASE_LOST, Attempt
-from quorate._link import start
-from quorate._worker import Worker, WorkerOptions
+from quorate._tasks.attempt import LEASE_LOST, Attempt
+from quorate._transport.link import start
+from quorate._worker import renewals as _renewals
+from quorate._worker.worker import Worker, WorkerOptions
 
 LEASE_SECONDS = 3600
 LONG = 2 * LEASE_SECONDS

@@ -12,7 +12,8 @@ import harness
 from test_steps import TIMEOUT
 
 import quorate
-from quorate import _keyed, testing
+from quorate import testing
+from quorate._tasks import keyed as _keyed
 
 KEY = "ann & bob/é"
 EXAMPLES = Path(__file__).resolve().parents[4] / "docs/examples/python"

@@ -8,7 +8,7 @@ import harness
 from test_steps import TIMEOUT
 
 from quorate import Context
-from quorate._cluster import Cluster, Node
+from quorate._transport.cluster import Cluster, Node
 
 
 class OnCluster(harness.OnCluster):

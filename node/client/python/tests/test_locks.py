@@ -10,7 +10,7 @@ import test_steps
 from test_runner import Case
 
 import quorate
-from quorate._attempt import block
+from quorate._tasks.attempt import block
 
 
 class LockTest(Case):
@@ -80,7 +80,10 @@ class ClusterLockTest(test_steps.Case):
         self.assertEqual(counts, [0, 1, 2, 3])
 
     async def test_reservation_with_more_waiters_than_the_limit(self):
-        with mock.patch.multiple("quorate._locks", MAX_WAITERS=1), mock.patch("quorate._context.REQUEUE_SECONDS", 0.5):
+        with (
+            mock.patch.multiple("quorate._steps.locks", MAX_WAITERS=1),
+            mock.patch("quorate._worker.context.REQUEUE_SECONDS", 0.5),
+        ):
             await self.increments(lambda t: t.reserve(t.capability))
 
     async def test_limit_on_unfinished_tasks(self):

@@ -3,7 +3,7 @@
 import threading
 import unittest.mock
 
-from quorate._order import Order
+from quorate._steps.order import Order
 
 
 class Turns(unittest.IsolatedAsyncioTestCase):

@@ -22,7 +22,7 @@ from urllib.request import ProxyHandler, build_opener
 from test_steps import TIMEOUT
 
 import quorate
-from quorate._outages import Outage, is_paid_timeout, outage_of
+from quorate._transport.outages import Outage, is_paid_timeout, outage_of
 
 TABLE = Path(__file__).resolve().parents[3] / "internal/outage/testdata/outages.json"
 ROWS = {row["name"]: row for row in json.loads(TABLE.read_text())}

@@ -13,7 +13,7 @@ from outage_programs import LASTING, down
 from test_outage_errors import error_of
 
 from quorate import AsyncContext, Context, testing
-from quorate._outages import outage_of
+from quorate._transport.outages import outage_of
 
 
 def throw(error: BaseException) -> None:
@@ -24,7 +24,7 @@ class Limits(test_runner.Case):
     def setUp(self) -> None:
         super().setUp()
         table.calls.clear()
-        self.enterContext(mock.patch("quorate._store.TEST_IDLE_SECONDS", 0.01))
+        self.enterContext(mock.patch("quorate._steps.store.TEST_IDLE_SECONDS", 0.01))
 
     def test_a_step_of_an_effect_cannot_wait(self) -> None:
         pay = self.app.effect("pay:order", lambda t: t.step("send", down, "send", 1, outage_wait="1m"))

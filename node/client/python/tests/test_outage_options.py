@@ -21,7 +21,7 @@ class BusyError(Exception):
 class Case(test_runner.Case):
     def setUp(self):
         super().setUp()
-        self.enterContext(mock.patch("quorate._store.TEST_IDLE_SECONDS", 0.01))
+        self.enterContext(mock.patch("quorate._steps.store.TEST_IDLE_SECONDS", 0.01))
         self.use(outage_wait="10m")
 
     def use(self, **options):

@@ -9,7 +9,7 @@ import test_runner
 from outage_programs import CHILD_OUTAGE, LASTING, OUTAGE, down, responds
 
 from quorate import Context, PermanentError, QuorateError, StepError, testing
-from quorate._memory import MemoryCluster
+from quorate._memory.cluster import MemoryCluster
 
 
 class Eviction(test_runner.Case):
@@ -69,7 +69,7 @@ class Waits(test_runner.Case):
     def setUp(self) -> None:
         super().setUp()
         table.calls.clear()
-        self.enterContext(mock.patch("quorate._store.TEST_IDLE_SECONDS", 0.01))  # it suspends at each backoff
+        self.enterContext(mock.patch("quorate._steps.store.TEST_IDLE_SECONDS", 0.01))  # it suspends at each backoff
 
     def test_a_map_waits_only_for_the_calls_through_the_proxy(self) -> None:
         def waits(caller: str, task: dict[str, Any], options: dict[str, Any]) -> bool:

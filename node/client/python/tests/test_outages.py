@@ -59,7 +59,7 @@ class VirtualTime(test_runner.Case):
     def setUp(self) -> None:
         super().setUp()
         table.calls.clear()
-        self.enterContext(mock.patch("quorate._store.TEST_IDLE_SECONDS", 0.01))  # a parent suspends in each of 35 attempts
+        self.enterContext(mock.patch("quorate._steps.store.TEST_IDLE_SECONDS", 0.01))  # a parent suspends in each of 35 attempts
 
     def falls_back(self, *call: Any, within: Any = None, task: Any = None, **options: Any) -> testing.Run[Any]:
         handler = self.task(lambda t: table.falls_back(t, *call, **options), **(task or {}))
@@ -114,7 +114,7 @@ class VirtualTime(test_runner.Case):
             return sum(isinstance(result, StepError) for result in results)
 
         for limit, is_durable in (1000, True), (70, False):
-            with mock.patch("quorate._backoffs.MAX_STEPS", limit), mock.patch("quorate._memory.MAX_STEPS", limit):
+            with mock.patch("quorate._steps.backoffs.MAX_STEPS", limit), mock.patch("quorate._memory.cluster.MAX_STEPS", limit):
                 run = self.start(handler)
             self.assertEqual(run.result(), 60)
             self.assertTrue(0 < run.elapsed.total_seconds() < 150 and len(run.steps) < 100, (run.elapsed, len(run.steps)))

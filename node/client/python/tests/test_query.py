@@ -31,7 +31,7 @@ class OnCluster(harness.OnCluster):
             )
         self.assertRaises(ValueError, self.app.count, since="yesterday")
         plan = self.app.bulk("cancel", target=self.target, until="2h", dry_run=True)
-        with mock.patch("quorate._query.time", time_ns=lambda: 2**62):
+        with mock.patch("quorate._tasks.query.time", time_ns=lambda: 2**62):
             self.assertEqual(self.app.bulk("cancel", target=self.target, until="2h", cutoff=plan.cutoff).done, 0)
             self.assertEqual(self.app.bulk("cancel", target=self.target, until="2h").done, 1)
 

@@ -11,7 +11,7 @@ from test_steps import TIMEOUT
 
 import quorate
 from quorate import AsyncContext, Context
-from quorate._cluster import Cluster
+from quorate._transport.cluster import Cluster
 
 
 class Scenarios:
@@ -306,6 +306,6 @@ class OnCluster(Scenarios, harness.OnCluster):
                 declared.set()
             return await send(cluster, node, method, path, *rest)
 
-        with mock.patch.object(Cluster, "send", upgrading), mock.patch("quorate._worker.DECLARE_SECONDS", 0.05):
+        with mock.patch.object(Cluster, "send", upgrading), mock.patch("quorate._worker.worker.DECLARE_SECONDS", 0.05):
             self.assertEqual(self.run_flow(lambda t: self.note("works")), "works")
             self.assertTrue(declared.wait(TIMEOUT))

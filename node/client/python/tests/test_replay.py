@@ -11,7 +11,7 @@ import test_steps
 from test_steps import TIMEOUT
 
 import quorate
-from quorate._cluster import Cluster
+from quorate._transport.cluster import Cluster
 
 
 class Replays(test_steps.Case):

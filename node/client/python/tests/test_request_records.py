@@ -8,13 +8,13 @@ from unittest import mock
 import test_runner
 
 from quorate import Context, StepError, testing
-from quorate._operations import Operations
+from quorate._steps.operations import Operations
 
 
 class Records(test_runner.Case):
     def setUp(self) -> None:
         super().setUp()
-        self.enterContext(mock.patch("quorate._store.TEST_IDLE_SECONDS", 0.01))
+        self.enterContext(mock.patch("quorate._steps.store.TEST_IDLE_SECONDS", 0.01))
 
     def test_each_round_of_a_checkpoint_submits_one_task(self) -> None:
         tick = self.app.task("tick:clock")(lambda t: 0)

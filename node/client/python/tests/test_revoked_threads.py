@@ -7,7 +7,7 @@ from unittest import mock
 import harness
 from test_steps import TIMEOUT
 
-from quorate._worker import Worker
+from quorate._worker.worker import Worker
 
 
 class OnCluster(harness.OnCluster):
@@ -27,7 +27,7 @@ class OnCluster(harness.OnCluster):
             t.proxy("models")
             await asyncio.to_thread(hang)
 
-        self.enterContext(mock.patch("quorate._worker.REVOKED_SECONDS", 0.1))
+        self.enterContext(mock.patch("quorate._worker.worker.REVOKED_SECONDS", 0.1))
         self.enterContext(mock.patch.object(Worker, "_report", note_report))
         self.start(self.task("flow", handler, lease=10))
         self.addCleanup(ended.set)

@@ -196,7 +196,7 @@ class Order(Case):
     def test_items_without_data_are_rejected(self):
         self.assertIn("identity=", self.start(lambda t: t.map("m", id, [object(), object()])).error)
 
-    @mock.patch.multiple("quorate._order", HEAD_START_SECONDS=2, PATIENCE_SECONDS=10)
+    @mock.patch.multiple("quorate._steps.order", HEAD_START_SECONDS=2, PATIENCE_SECONDS=10)
     def test_a_thread_race_keeps_its_winner(self):
         def handler(t):
             both, decided = threading.Barrier(2, timeout=TIMEOUT), threading.Event()

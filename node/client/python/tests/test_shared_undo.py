@@ -6,7 +6,7 @@ import harness
 
 import quorate
 from quorate import Context
-from quorate._memory import MemoryCluster
+from quorate._memory.cluster import MemoryCluster
 
 
 class SharedUndo(harness.InMemory):

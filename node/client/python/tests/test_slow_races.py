@@ -6,7 +6,7 @@ from typing import Any
 import harness
 
 from quorate import Context
-from quorate._store import TEST_IDLE_SECONDS
+from quorate._steps.store import TEST_IDLE_SECONDS
 
 
 class InMemory(harness.InMemory):

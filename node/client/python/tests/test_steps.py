@@ -19,10 +19,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import quorate
-from quorate._cluster import Cluster
-from quorate._config import resolve
-from quorate._events import EventParser
-from quorate._tls import Trust
+from quorate._core.config import resolve
+from quorate._tasks.events import EventParser
+from quorate._transport.cluster import Cluster
+from quorate._transport.tls import Trust
 
 TIMEOUT = 240
 
@@ -404,7 +404,7 @@ class Stops(Case):
         return [(step.name, step.state) for step in await handle.steps_async()]
 
     async def test_a_thread_saves_its_value_during_a_stop(self):
-        self.enterContext(unittest.mock.patch("quorate._worker.STOP_SECONDS", TIMEOUT))  # the machine may be slow
+        self.enterContext(unittest.mock.patch("quorate._worker.worker.STOP_SECONDS", TIMEOUT))  # the machine may be slow
         self.assertEqual(await self.stop_during(lambda t, cancelled: cancelled.wait()), [("work", "done")])
 
     async def test_a_function_that_saw_the_stop_is_not_saved(self):

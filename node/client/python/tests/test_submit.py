@@ -15,7 +15,9 @@ import harness
 from test_steps import TIMEOUT
 
 import quorate
-from quorate import _batches, _direct, testing
+from quorate import testing
+from quorate._tasks import direct as _direct
+from quorate._transport import batches as _batches
 
 
 def kinds(results: list[Any]) -> list[str]:

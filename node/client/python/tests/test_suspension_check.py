@@ -5,8 +5,8 @@ import unittest
 
 import quorate
 from quorate import testing
+from quorate._core.frames import enclosing
 from quorate._errors import ToolWait
-from quorate._frames import enclosing
 
 
 class SuspensionCheck(unittest.TestCase):

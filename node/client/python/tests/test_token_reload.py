@@ -5,7 +5,7 @@ import unittest
 from typing import Any
 from unittest import mock
 
-from quorate import _config
+from quorate._core import config as _config
 
 
 def logins(name: str, token: str) -> dict[str, Any]:

@@ -4,9 +4,9 @@ import unittest
 from typing import Any
 
 from quorate import QuorateError
-from quorate._cluster import Cluster, Node
-from quorate._config import Settings
-from quorate._tls import Trust
+from quorate._core.config import Settings
+from quorate._transport.cluster import Cluster, Node
+from quorate._transport.tls import Trust
 
 UPGRADING = {"code": "upgrade_not_finished", "status": 503, "retry": "later"}
 NO_LEADER = {"code": "no_leader", "status": 503, "retry": "later"}

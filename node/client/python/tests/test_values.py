@@ -12,7 +12,8 @@ from uuid import UUID
 import test_runner
 from test_steps import Item, Size
 
-from quorate import _codec, _identity
+from quorate._core import codec as _codec
+from quorate._steps import identity as _identity
 
 T = TypeVar("T")
 NOW = datetime(2030, 1, 2, 3, 4, 5, 6, UTC)
@@ -118,7 +119,7 @@ class Values(Case):
 
 class Fingerprints(Case):
     def test_they_are_the_same_in_every_process(self):
-        code = "from quorate._identity import *; s = set('abcdef'); print(of_value([s, {(k,): object() for k in s}]))"
+        code = "from quorate._steps.identity import *; s = set('abcdef'); print(of_value([s, {(k,): object() for k in s}]))"
         outputs = {subprocess.check_output([sys.executable, "-c", code], env=os.environ | {"PYTHONHASHSEED": s}) for s in "12"}
         self.assertRegex(b"".join(outputs), rb"^py:[0-9a-f]{16}\s$")
 

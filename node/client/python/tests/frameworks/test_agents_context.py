@@ -23,7 +23,7 @@ import scripted
 from agents import RunContextWrapper as Run
 
 from quorate import openai_agents
-from quorate._agents_journal import MAX_WATCHED_MEMBERS
+from quorate._steps.tool_state.journal import MAX_WATCHED_MEMBERS
 
 TIMEOUT = 60
 
@@ -440,7 +440,7 @@ class Context(scripted.Case):
 
         self.assertEqual(self.shop("load:x", load, read=lambda cart: len(cart.other)), 2 << 20)
 
-    @mock.patch("quorate._agents_journal.MAX_SAVED_BYTES", 1 << 20)
+    @mock.patch("quorate._steps.tool_state.journal.MAX_SAVED_BYTES", 1 << 20)
     def test_a_value_that_cannot_be_saved_fails_only_its_use(self):
         def cache(run: Run, input: str):
             run.context.other = run.context.other or (object() if input == "object" else "x" * (2 << 20))
@@ -453,7 +453,7 @@ class Context(scripted.Case):
                 with self.assertRaisesRegex(Exception, f"context.other.*{remedy}"):
                     self.shop(f"cache:{kind}", cache, create=lambda _: Cart(), read=lambda cart: [cart.other])
 
-    @mock.patch("quorate._agents_journal.MAX_SAVED_BYTES", 1 << 20)
+    @mock.patch("quorate._steps.tool_state.journal.MAX_SAVED_BYTES", 1 << 20)
     def test_a_large_context(self):
         def fill(run: Run, input: str):
             run.context.other.update(dict.fromkeys(run.context.other, input))

@@ -13,13 +13,16 @@ import agents
 import scripted
 from mcp.client import streamable_http
 
-from quorate import AsyncContext, _agents_members, _mcp_calls, _private_members, openai_agents
+from quorate import AsyncContext, openai_agents
+from quorate._introspection import agents_members as _agents_members
+from quorate._introspection import private_members as _private_members
+from quorate._proxy import mcp_calls as _mcp_calls
 
 TESTED = r", which Quorate needs; install a tested version of openai-agents \(0\.10\.x\)"
 IMPORTED = {  # by the module of the adapter
-    "_agents_model": ["usage.deserialize_usage", "usage.serialize_usage"],
+    "_adapters.openai_agents.model": ["usage.deserialize_usage", "usage.serialize_usage"],
     "openai_agents": ["run.get_default_agent_runner", "run.set_default_agent_runner"],
-    "_agents_tool": [
+    "_adapters.openai_agents.tool": [
         "agent_tool_state.consume_agent_tool_run_result",
         "agent_tool_state.get_agent_tool_state_scope",
         "agent_tool_state.peek_agent_tool_run_result",
@@ -82,7 +85,7 @@ class Members(scripted.Case):
                 module, function = name.split(".")
                 expected = self.assertRaisesRegex(RuntimeError, rf"openai-agents \d\S+ has no agents.{name}{TESTED}")
                 with self.subTest(name), without(importlib.import_module(f"agents.{module}"), function), expected:
-                    runpy.run_path(str(sys.modules[f"quorate.{adapter}"].__file__), run_name="quorate.copy")
+                    runpy.run_path(str(sys.modules[f"quorate.{adapter}"].__file__), run_name=f"quorate.{adapter}_copy")
 
     def test_a_missing_member_of_a_tool(self) -> None:
         def sample(change: Callable[[Any], object]) -> Any:

@@ -16,7 +16,8 @@ import scripted
 import state_programs
 from agents import RunContextWrapper as Run
 
-from quorate import AsyncContext, Context, _agents_journal, openai_agents
+from quorate import AsyncContext, Context, openai_agents
+from quorate._steps.tool_state import journal as _agents_journal
 
 
 @dataclass
@@ -178,16 +179,17 @@ class Inspection(scripted.Case):
     def inspections(self, is_named: bool) -> set[str]:
         found = set()
         is_active = True
+        helpers = "inspect", "dis", "traceback", "quorate._introspection"  # an access counts for their caller
 
         def note(event: str) -> None:
             nonlocal is_active
             if is_active:
                 is_active = False  # the walk raises audit events itself
                 frame: Any = sys._getframe(2)
-                while frame and frame.f_globals.get("__name__", "").partition(".")[0] in ("inspect", "dis", "traceback"):
+                while frame and frame.f_globals.get("__name__", "").startswith(helpers):
                     frame = frame.f_back
                 module = frame.f_globals.get("__name__", "") if frame else ""
-                if module.startswith(("quorate._agents", "quorate._tool", "quorate.openai_agents")):
+                if module.startswith(("quorate._adapters", "quorate._steps.tool_state", "quorate.openai_agents")):
                     found.add(event)
                 is_active = True
 

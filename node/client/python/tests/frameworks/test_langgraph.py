@@ -20,7 +20,8 @@ from langgraph.graph import START, StateGraph
 from langgraph.types import Command, Send, interrupt
 
 import quorate
-from quorate import _langgraph_thread, langgraph, testing
+from quorate import langgraph, testing
+from quorate._adapters.langgraph import thread as _langgraph_thread
 from quorate.langgraph import QuorateSaver
 
 CONFIG = {"configurable": {"thread_id": "thread é", "user": "ann"}}

@@ -12,7 +12,8 @@ from langgraph.graph import START, StateGraph
 from langgraph.types import Command, interrupt
 
 import quorate
-from quorate import _langgraph_calls, testing
+from quorate import testing
+from quorate._adapters.langgraph import calls as _langgraph_calls
 from quorate.langgraph import QuorateSaver, durable
 
 CONFIG = {"configurable": {"thread_id": "thread"}}

@@ -18,7 +18,7 @@ from langgraph.types import Command, RetryPolicy, interrupt
 from test_langgraph_tools import INPUT
 
 import quorate
-from quorate import _langgraph_members
+from quorate._introspection import langgraph_members as _langgraph_members
 from quorate.langgraph import durable
 
 TURNS = [[call("add", item="tea")], [call("stock")], [call("add", item="jam")]]
@@ -155,7 +155,7 @@ class ToolState(base.Case):
             t.sleep("wait", "1h")
             return cart.items
 
-        with mock.patch("quorate._langgraph_tools.MAX_EAGER_STEPS", 0):
+        with mock.patch("quorate._adapters.langgraph.tools.MAX_EAGER_STEPS", 0):
             self.assertEqual(self.start(handler).result(), ["tea", "jam"])
 
     def waiting_run(self, options):

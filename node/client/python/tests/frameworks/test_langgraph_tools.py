@@ -265,7 +265,7 @@ class Results(Case):
         turns = [[call("mail")]] * 6 + [BOTH]
         for limit, value in ("MAX_EAGER_STEPS", 3), ("MAX_EAGER_BYTES", 500):
             for is_async in False, True:
-                with self.subTest(limit, is_async=is_async), mock.patch(f"quorate._langgraph_tools.{limit}", value):
+                with self.subTest(limit, is_async=is_async), mock.patch(f"quorate._adapters.langgraph.tools.{limit}", value):
                     self.setUp()
                     result = self.invoke(agent(ToolNode([self.mail, self.stock]), turns, self.saver), is_async=is_async)
                     self.assertEqual((result, self.calls["mail"]), (["sent"] * 7 + ["in stock"], 7))

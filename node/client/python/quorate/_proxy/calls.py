@@ -1,0 +1,154 @@
+"""Sends one request through the credential proxy on the app's own connections, which can pin a CA and use a web proxy.
+
+A request goes to another node only if the origin has certainly not received it.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import AsyncExitStack, suppress
+from dataclasses import dataclass
+
+from .._core.frames import Frame
+from .._errors import QuorateError
+from .._introspection.threads import Source
+from .._tasks.attempt import Attempt
+from .._transport.cluster import Cluster, Node
+from .._transport.dial import ConnectError
+from .._transport.foreign import outage_status
+from .._transport.http import Response
+from .._transport.link import Link
+
+TASK_KEY_FORMAT = 7  # the first ledger format whose nodes all accept task keys
+
+Caller = Frame | Attempt | None
+
+
+@dataclass(frozen=True)
+class Route:
+    base_url: str
+    path: str  # of that URL, on any node
+    owner: Link | Attempt  # the app of app.proxy, or the attempt of t.proxy
+    step: Frame | None = None  # has called t.proxy
+
+    def caller(self, inferred: Caller, source: Source) -> Caller:
+        """Returns the step or attempt that a call belongs to. `inferred` comes from the call's execution context.
+
+        A client from t.proxy belongs to its owner, because a queue's consumer has the context of whichever task started it.
+        """
+        owner = self.owner
+        if not isinstance(owner, Attempt):
+            return inferred
+        other = attempt_of(inferred)
+        if other and (other is owner or self._is_cached(owner, other, source)):
+            return inferred
+        return self.step if self.step and not self.step.ended else owner
+
+    def possible_caller(self, inferred: Caller, source: Source) -> Attempt | None:
+        """Returns another task whose prompt a call of the owner may carry, so that the proxy checks its data class too.
+
+        A thread whose running starter has no client of its own is a queue's consumer, or it uses a cached client.
+        """
+        other = attempt_of(inferred)
+        if not other or other.reason() or self.path in other.proxy_clients:
+            return None
+        return None if attempt_of(self.caller(inferred, source)) is other else other
+
+    def _is_cached(self, owner: Attempt, other: Attempt, source: Source) -> bool:
+        """Returns whether another task reuses the client. Its prompts must not be sent under the owner's data class."""
+        if source is Source.SDK:
+            return True
+        if owner.stopped_at <= other.created_at:  # the client has outlived its task, so the program keeps it
+            return True
+        if self.path in other.proxy_clients:  # this program creates a client for each task
+            return False
+        return bool(owner.reason()) or (source is Source.CONTEXT and not other.reason())
+
+
+def attempt_of(caller: Caller) -> Attempt | None:
+    return caller.attempt if isinstance(caller, Frame) else caller
+
+
+def plain_token(cluster: Cluster) -> str:
+    return cluster.headers.get("Authorization", "").removeprefix("Bearer ") or "quorate-no-token"  # clients require a key
+
+
+def task_key(attempt: Attempt, is_reusable: bool = False) -> str:
+    """A reusable key counts as the plain token after the handler has ended the lease, because programs cache their clients."""
+    token = plain_token(attempt.cluster)
+    if attempt.lease.get("ledger_format", 0) < TASK_KEY_FORMAT:
+        return token
+    return f"{token}~{attempt.id}~{attempt.lease['epoch']}" + ("~r" if is_reusable else "")
+
+
+def task_headers(attempt: Attempt) -> dict[str, str]:
+    return {"X-Quorate-Task": attempt.id, "X-Quorate-Agent": attempt.claim["agent_id"]}
+
+
+def note_caller(attempt: Attempt, caller: Caller) -> None:
+    """Records that the caller's errors may come from the proxy."""
+    attempt.proxy_node = attempt.cluster.current
+    attempt.proxy_callers.add(caller.name if isinstance(caller, Frame) else "")
+
+
+class Exchange:
+    """One request and its response. The coroutines run on the I/O loop; timeout limits each of them."""
+
+    def __init__(self, cluster: Cluster, attempt: Attempt | None, timeout: float | None) -> None:
+        self._cluster = cluster
+        self._attempt = attempt
+        self._timeout = timeout
+        self._connection = AsyncExitStack()
+        self._chunks: AsyncIterator[bytes] | None = None
+
+    async def send(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        async with asyncio.timeout(self._timeout):
+            token = plain_token(self._cluster)
+            response = await self._send_to_any(method, path, headers, body)
+            if response.status == 401 and await self._is_replaced(token):
+                await self.close()
+                response = await self._send_to_any(method, path, headers, body)
+        if method != "HEAD" and response.status != 304:
+            self._chunks = response.chunks()
+        return response
+
+    async def _is_replaced(self, token: str) -> bool:
+        if self._cluster.token.can_change:
+            with suppress(QuorateError):  # replaces the token if the refusal was the cluster's, and not the provider's
+                await self._cluster.call("GET", "/v1/cluster")
+        return plain_token(self._cluster) != token
+
+    async def _send_to_any(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
+        cluster = self._cluster
+        attempt = self._attempt
+        key = task_key(attempt) if attempt else plain_token(cluster)
+        headers = {**headers, "Authorization": f"Bearer {key}", **(task_headers(attempt) if attempt else {})}
+        tried: set[Node] = set()
+        while True:
+            node = cluster.current
+            tried.add(node)
+            if self._attempt:
+                self._attempt.proxy_node = node
+            try:
+                response = await self._connection.enter_async_context(node.request(method, path, headers, body))
+            except ConnectError as error:
+                cluster.unreachable(node, error)
+                cluster.leave(node)
+                if cluster.current in tried:
+                    raise
+                continue
+            if cluster.lacks_request_id(node, response):
+                response.status = outage_status(response.status)
+            if "x-quorate-not-sent" not in response.headers:
+                return response
+            cluster.leave(node)
+            if cluster.current in tried:
+                return response
+            await self.close()
+
+    async def read(self) -> bytes:
+        """Returns the next part of the body, or b"" at its end."""
+        async with asyncio.timeout(self._timeout):
+            return await anext(self._chunks, b"") if self._chunks else b""
+
+    async def close(self) -> None:
+        await self._connection.aclose()
