@@ -1,8 +1,9 @@
-"""Errors that the client raises, and errors with which a handler reports an outcome."""
+"""Errors that the client raises, and errors with which a handler reports an outcome.
 
-import os
+This module must keep its name, which pickles and the records of tools store with each error. It belongs to _core.
+"""
+
 import re
-import traceback
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
@@ -22,7 +23,6 @@ UNCAUGHT_MARK = "--- uncaught error ---\n"  # in an attempt's log, it ends the h
 _TRACEBACK = "\nTraceback (most recent call last):\n"
 _CAUSE = "\nCaused by: "
 _BASES = "\nAlso matches: "
-_SDK_FOLDER = os.path.dirname(__file__) + os.sep
 
 
 class ConfigError(ValueError):
@@ -195,12 +195,10 @@ def describe(error: BaseException) -> str:
         return type(error).__name__
 
 
-def describe_in_full(error: BaseException, status: int = 0, code: str = "") -> str:
-    """Returns the text that a failed step saves, and that StepError parses."""
+def describe_in_full(error: BaseException, stack: bytes, status: int = 0, code: str = "") -> str:
+    """Returns the text that a failed step saves, and that StepError parses. stack is the result of program_stack."""
     *_, root = causes(error)
     text = describe(error) + ("" if root is error else _CAUSE + describe(root)) + _TRACEBACK
-    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(_SDK_FOLDER)]
-    stack = "".join(traceback.format_list(frames)).rstrip().encode(errors="replace")
     bases = _base_classes(error, status, quote(code, errors="replace"))
     room = MAX_STEP_ERROR_BYTES - len((text + bases).encode())
     return text + stack[-room:].decode(errors="ignore") + bases if (stack or bases) and room > 0 else describe(error)

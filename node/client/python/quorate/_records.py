@@ -1,4 +1,7 @@
-"""Steps, files, tickets and stream events as the cluster reports them."""
+"""Steps, files, tickets and stream events as the cluster reports them.
+
+This module must keep its name, which pickles and LangGraph's checkpoints store with each value. It belongs to _core.
+"""
 
 from dataclasses import dataclass, fields
 from datetime import datetime

@@ -55,22 +55,19 @@ from ._adapters.openai_agents.model import DurableModel, DurableProvider, user_m
 from ._adapters.openai_agents.session import DurableSession
 from ._adapters.openai_agents.steps import RunSteps
 from ._adapters.openai_agents.tool import ToolCall
+from ._core.blocking import drive
 from ._core.frames import Frame
 from ._errors import PermanentError
 from ._introspection.agents_captures import Variables
-from ._introspection.agents_members import AGENTS, check_run_state, check_tools
+from ._introspection.agents_members import AGENTS, check_run_state, check_tools, wrap_default_runner
+from ._introspection.objects import application_packages
 from ._steps import identity as _identity
-from ._steps.runners import drive
 from ._steps.steps import Steps
 from ._steps.tool_state.journal import Journal, Run
 from ._steps.tool_state.option import ToolState
-from ._steps.tool_state.snapshot import application_packages
 from ._worker.context import AsyncContext, Context
 
 __all__ = ["run", "run_sync", "run_streamed"]  # noqa: RUF022
-
-_get_default_runner = AGENTS.imported("agents.run", "get_default_agent_runner")
-_set_default_runner = AGENTS.imported("agents.run", "set_default_agent_runner")
 
 
 async def run(
@@ -333,10 +330,7 @@ class _Adapter:
 
     @contextmanager
     def _hosting(self, is_guardrail: bool = False) -> Iterator[None]:
-        runner: Any = _get_default_runner()
-        if not isinstance(runner, _NestedRunner):
-            runner = _NestedRunner(runner)
-            _set_default_runner(runner)
+        wrap_default_runner(_NestedRunner)
         outer = _host.get()
         frame = self._steps.core.operations.parent()
         _host.set(_Host(self._steps.core, frame, is_guardrail, self._agent_tool or frame))

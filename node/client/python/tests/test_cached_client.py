@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import quorate
 from quorate import testing
-from quorate._introspection.threads import Source, origin, origin_source
+from quorate._core.caller import Source, origin, origin_source
 from quorate._proxy.calls import Route, attempt_of
 
 

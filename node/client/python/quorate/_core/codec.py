@@ -9,7 +9,7 @@ import inspect
 import json
 import types
 import typing
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence, Set
+from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
 from datetime import date, time, timedelta
 from decimal import Decimal
@@ -125,36 +125,6 @@ def _bind(hint: Any, generic: Any, arguments: tuple[Any, ...]) -> Any:
         return bound.get(hint, hint)
     variables = getattr(hint, "__parameters__", ()) if bound and typing.get_origin(hint) else ()
     return hint[tuple(bound.get(variable, variable) for variable in variables)] if variables else hint
-
-
-def annotation(function: Callable[..., object], name: str) -> Any:
-    """Returns the type of one parameter or of "return", or Any if it is missing or exists only for type checkers."""
-    signature = inspect.signature(function)
-    hint = signature.return_annotation if name == "return" else signature.parameters[name].annotation
-    if hint is inspect.Signature.empty:
-        return Any
-    while isinstance(function, functools.partial):
-        function = function.func
-    scope = getattr(inspect.unwrap(function), "__globals__", None) or getattr(type(function).__call__, "__globals__", {})
-    try:
-        return typing.get_type_hints(types.SimpleNamespace(__annotations__={name: hint}), scope)[name]
-    except NameError:
-        return Any
-
-
-def returned(function: Callable[..., object]) -> Any:
-    """Returns the type of a function's result after it has been awaited."""
-    if isinstance(function, type):
-        return function
-    if isinstance(function, types.FunctionType) and not vars(function):  # the usual case needs no signature, which is slow
-        with suppress(NameError):
-            if isinstance(declared := function.__annotations__.get("return", Any), type):
-                return declared
-    try:
-        hint = annotation(function, "return")
-    except (TypeError, ValueError):  # a built-in function has no signature
-        return Any
-    return typing.get_args(hint)[-1] if typing.get_origin(hint) in (Awaitable, Coroutine) else hint
 
 
 def schema(hint: Any, outer: tuple[Any, ...] = ()) -> dict[str, Any]:

@@ -5,10 +5,9 @@ import contextvars
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from .._introspection.lineage import Point
-from .._steps.history import Names
-
 if TYPE_CHECKING:
+    from .._introspection.lineage import Point
+    from .._steps.history import Names
     from .._tasks.attempt import Attempt
 
 
@@ -49,7 +48,7 @@ class Branch:
 class Frame:
     """One operation. The lock of the StepStore guards its fields."""
 
-    def __init__(self, parent: "Frame | None", names: Names, name: str, written: str, branch: Branch | None) -> None:
+    def __init__(self, parent: "Frame | None", names: "Names", name: str, written: str, branch: Branch | None) -> None:
         self.parent, self.names, self.written, self.branch = parent, names, written, branch
         self.name = name
         self.attempt: Attempt | None = parent.attempt if parent else None

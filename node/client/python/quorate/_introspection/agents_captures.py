@@ -4,16 +4,18 @@ import functools
 import inspect
 import sys
 import traceback
+from collections.abc import Callable
 from contextlib import suppress
 from types import CellType, CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 
-from .._steps.identity import _writes
-from .._steps.tool_state.snapshot import application_packages, is_data_class, is_library, is_library_value, is_resource
-from .._steps.tool_state.unsaved import SHARED, Watched
 from .agents_shared import shared_objects
+from .closures import writes
+from .objects import application_packages, is_data_class, is_library, is_library_value, is_resource
 
 MAX_FUNCTIONS = 256  # that are searched for globals
+
+Globals = dict[str, Callable[[], object]]  # by name: a function that returns the current value
 
 
 class Variables:
@@ -31,18 +33,18 @@ class Variables:
             self.local |= {id(inner): code.co_cellvars for inner in code.co_consts if inspect.iscode(inner)}
             self.local |= {id(value): value for name, value in frame.f_locals.items() if name not in code.co_freevars}
 
-    def globals_of(self, tool: Any) -> list[Watched]:
+    def globals_of(self, tool: Any) -> Globals:
         """Returns the globals that both the tool and the handler name, also in the functions that they call."""
         function = inspect.unwrap(_function(tool))
         if not inspect.isfunction(function):
-            return []
+            return {}
         named = _named_globals([(function.__globals__, function.__code__)], self._packages)
-        return [watched for name, watched in named.items() if name in self._globals]
+        return {name: read for name, read in named.items() if name in self._globals}
 
 
-def _named_globals(pending: list[tuple[dict[str, Any], CodeType]], packages: frozenset[str]) -> dict[str, Watched]:
+def _named_globals(pending: list[tuple[dict[str, Any], CodeType]], packages: frozenset[str]) -> Globals:
     """Follows the application's functions and modules that the code names."""
-    found: dict[str, Watched] = {}
+    found: Globals = {}
     seen: set[tuple[int, int]] = set()
     for variables, code in pending:
         key = id(variables), id(code)
@@ -56,7 +58,7 @@ def _named_globals(pending: list[tuple[dict[str, Any], CodeType]], packages: fro
             elif type(value) is ModuleType:
                 pending.append((vars(value), code))
             elif not is_resource(value):
-                found.setdefault(name, (name, SHARED, functools.partial(variables.get, name)))
+                found.setdefault(name, functools.partial(variables.get, name))
     return found
 
 
@@ -89,7 +91,7 @@ def captures(tool: Any, local: dict[int, Any], packages: frozenset[str]) -> dict
             with suppress(ValueError):  # it has no value yet
                 value: Any = cell.cell_contents
                 code = inspect.unwrap(function).__code__
-                is_assigned = id(code) in local and name in _writes(code)[0] and name in local[id(code)]
+                is_assigned = id(code) in local and name in writes(code)[0] and name in local[id(code)]
                 if is_assigned or (id(value) in local and (is_data_class(value.__class__, packages) or is_library_value(value))):
                     found[f"{member.name}.{name}"] = cell
     return found

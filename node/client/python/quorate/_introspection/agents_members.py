@@ -1,4 +1,4 @@
-"""Checks the private members of the OpenAI Agents SDK that the adapter uses."""
+"""Checks the private members of the OpenAI Agents SDK that the adapter uses, and wraps its default runner."""
 
 import functools
 
@@ -10,6 +10,17 @@ from .private_members import Framework
 AGENTS = Framework("openai-agents", ("0.10",))
 HANDLES_ERRORS = "__agents_bind_function_tool__"  # on the invoker of a tool whose errors go to the model
 IS_SYNC = "__agents_sync_function_tool__"  # on the invoker of a tool that runs on a thread
+
+
+_get_default_runner = AGENTS.imported("agents.run", "get_default_agent_runner")
+_set_default_runner = AGENTS.imported("agents.run", "set_default_agent_runner")
+
+
+def wrap_default_runner(wrapper: type) -> None:
+    """Replaces the framework's global runner with wrapper(runner), unless that has been done."""
+    runner = _get_default_runner()
+    if not isinstance(runner, wrapper):
+        _set_default_runner(wrapper(runner))
 
 
 def check_run_state(state: object) -> None:

@@ -11,7 +11,8 @@ from contextlib import suppress
 from types import CodeType, FrameType, FunctionType
 from typing import Any
 
-from .._steps.tool_state.snapshot import application_packages, is_library
+from .closures import closure_of
+from .objects import application_packages, is_library
 
 MAX_OBJECTS = 512
 _CACHED_FUNCTION = type(functools.cache(id))
@@ -40,21 +41,13 @@ def shared_objects(frames: list[FrameType], handler: FrameType | None) -> dict[i
                 continue
             found[id(value)] = value
             if type(value) is FunctionType:
-                pending += [(value.__globals__, value.__code__), (_closure(value), value.__code__)]
+                pending += [(value.__globals__, value.__code__), (closure_of(value), value.__code__)]
             elif type(value) is _CACHED_FUNCTION:
                 found |= {id(result): result for result in _singleton(value)}
             else:
                 with suppress(AttributeError):
                     pending.append((object.__getattribute__(value, "__dict__"), code))
     return found
-
-
-def _closure(function: FunctionType) -> dict[str, Any]:
-    variables = {}
-    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-        with suppress(ValueError):  # it has no value yet
-            variables[name] = cell.cell_contents
-    return variables
 
 
 def _singleton(function: Any) -> list[object]:

@@ -6,14 +6,17 @@ and warns.
 
 import asyncio
 import functools
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from .._core.caller import current
 from .._core.config import log
-from .._tasks.attempt import Attempt, current
+
+if TYPE_CHECKING:
+    from .._tasks.attempt import Attempt
 
 # The timer callbacks of asyncio.timeout, and of asyncio.wait. wait_for uses the second in Python 3.11, later the first.
 _CALLBACKS = ("Timeout._on_timeout", "_release_waiter")
-_LOOP_MEMBERS = ("_scheduled", "_ready")  # _order reads the second
+_LOOP_MEMBERS = ("_scheduled", "_ready")
 
 
 def check_loop(loop: asyncio.AbstractEventLoop) -> None:
@@ -28,12 +31,17 @@ def _warn(loop_class: str, members: str) -> None:
     log.warning("the event loop %s lacks %s, so %s; limit a wait with timeout= or t.first", loop_class, members, loss)
 
 
-def has_pending_timeout(attempt: Attempt, loop: asyncio.AbstractEventLoop) -> bool:
+def may_be_busy(loop: asyncio.AbstractEventLoop) -> bool:
+    """Only asyncio's own loop shows when it is idle."""
+    return bool(getattr(loop, "_ready", True))
+
+
+def has_pending_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop) -> bool:
     """Must be called on the loop."""
     return bool(_timers(attempt, loop))
 
 
-def expire_own_timeout(attempt: Attempt, loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:
+def expire_own_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:
     """Ends the handler's only timeout now, if it limits the task. Must be called on the loop."""
     timer, *others = _timers(attempt, loop) or [None]
     if timer is None or others:
@@ -46,7 +54,7 @@ def expire_own_timeout(attempt: Attempt, loop: asyncio.AbstractEventLoop, task: 
         timer.cancel()
 
 
-def _timers(attempt: Attempt, loop: asyncio.AbstractEventLoop) -> list[Any]:
+def _timers(attempt: "Attempt", loop: asyncio.AbstractEventLoop) -> list[Any]:
     return [
         timer
         for timer in getattr(loop, "_scheduled", ())  # a cancelled timer has no callback

@@ -8,9 +8,9 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 
+from .._core.caller import Source
 from .._core.frames import Frame
 from .._errors import QuorateError
-from .._introspection.threads import Source
 from .._tasks.attempt import Attempt
 from .._transport.cluster import Cluster, Node
 from .._transport.dial import ConnectError

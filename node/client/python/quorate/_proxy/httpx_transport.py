@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from .._introspection.threads import Source, origin, origin_source
+from .._core.caller import Source, origin, origin_source
 from .._tasks.attempt import Attempt
 from .._transport.dial import NETWORK_ERRORS, ConnectError, describe
 from .._transport.http import Response

@@ -10,26 +10,20 @@ no hook for this, so two of its methods are wrapped. For a request through the p
 """
 
 import contextvars
-import copy
-import functools
-import inspect
 import json
-import sys
-import threading
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from .._core.caller import Source, origin, origin_source
 from .._core.config import log
 from .._errors import Cancelled, ReleaseError, describe
-from .._introspection.private_members import Framework
-from .._introspection.threads import Source, origin, origin_source
+from .._introspection.mcp_client import Hooks, wrap_client
 from .calls import Caller
 from .tool_waits import WAIT_META, ToolUnavailableError, await_tool, in_adapter, wait_in_meta
 
 CONNECTION_CLOSED = -32000
-MCP = Framework("mcp", ("1",))
 
 
 @dataclass
@@ -44,7 +38,6 @@ class Call:
 
 
 sending: contextvars.ContextVar[Call | None] = contextvars.ContextVar("quorate_mcp_call", default=None)
-_wrapping = threading.Lock()
 
 
 def is_session_message(headers: Mapping[str, str], body: bytes) -> bool:
@@ -56,51 +49,11 @@ def is_session_message(headers: Mapping[str, str], body: bytes) -> bool:
 
 
 def track_callers() -> None:
-    if hasattr(sys.modules.get("mcp.client.streamable_http"), "StreamableHTTPTransport"):
-        with _wrapping:
-            _wrap_client()
+    wrap_client(Hooks(_new_call, _receive, _post, _post_one_way))
 
 
-@functools.cache
-def _wrap_client() -> None:
-    from mcp import ClientSession, types
-    from mcp.client.streamable_http import StreamableHTTPTransport
-    from mcp.shared.message import ClientMessageMetadata
-
-    if not isinstance(types.JSONRPCMessage, type):  # the wrappers are for the messages of mcp 1
-        return
-    plain_send = ClientSession.send_request
-    plain_post = MCP.member(StreamableHTTPTransport, "_handle_post_request")
-    request_fields = inspect.signature(MCP.imported("mcp.client.streamable_http", "RequestContext")).parameters
-    for name in "metadata", "read_stream_writer", "session_message":
-        if name not in request_fields:
-            raise MCP.missing(f"RequestContext.{name}")
-
-    @functools.wraps(plain_send)
-    async def send_request(
-        session: Any,
-        request: Any,
-        result_type: Any,
-        request_read_timeout_seconds: Any = None,
-        metadata: Any = None,
-        *args: Any,
-        **options: Any,
-    ) -> Any:
-        call = Call(origin(), origin_source())
-        metadata = copy.copy(metadata) or ClientMessageMetadata()
-        metadata._quorate_call = call
-        pending = plain_send(session, request, result_type, request_read_timeout_seconds, metadata, *args, **options)
-        return await _receive(call, pending)
-
-    @functools.wraps(plain_post)
-    async def post(transport: Any, context: Any) -> None:
-        if call := getattr(context.metadata, "_quorate_call", None):
-            await _post(call, functools.partial(plain_post, transport), context)
-        else:
-            await _post_one_way(functools.partial(plain_post, transport), context)
-
-    ClientSession.send_request = send_request
-    StreamableHTTPTransport._handle_post_request = post
+def _new_call() -> Call:
+    return Call(origin(), origin_source())
 
 
 async def _receive(call: Call, pending: Any) -> Any:
@@ -147,7 +100,7 @@ async def _post(call: Call, plain_post: Any, context: Any) -> None:
 
 async def _post_one_way(plain_post: Any, context: Any) -> None:
     """Sends a notification or a response in the session's own task. No caller waits for its error."""
-    call = Call(origin(), origin_source())
+    call = _new_call()
     token = sending.set(call)
     try:
         await plain_post(context)

@@ -6,8 +6,8 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, overload
 from urllib.parse import quote
 
+from .._core.caller import origin
 from .._core.frames import Frame
-from .._introspection.threads import origin
 from .._tasks.attempt import Attempt
 from .._transport.cluster import Cluster
 from .._transport.link import Link

@@ -11,13 +11,14 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from .._core.blocking import on_thread
 from .._core.config import log
 from .._core.frames import promise
 from .._errors import PermanentError, QuorateError
 from .._tasks.attempt import Attempt
 from .._transport.cluster import Raw
 from .history import Json
-from .runners import on_thread, resolve
+from .runners import resolve
 from .store import Future, StepStore
 
 MAX_STEP_BYTES = 1 << 20

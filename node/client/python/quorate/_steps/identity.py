@@ -5,7 +5,6 @@ does, the fingerprint is `py2:DIGEST.CORE`, and CORE covers the rest. Version 0.
 """
 
 import dataclasses
-import dis
 import enum
 import functools
 import hashlib
@@ -19,6 +18,8 @@ from pathlib import PurePath
 from typing import Any
 
 from .._core.codec import TEXT_TYPES, as_json, fields_of
+from .._introspection import closures
+from .._introspection.closures import Variables
 from .moves import MAX_ARGUMENTS, encode_sums
 
 TAG = "py:"
@@ -30,9 +31,6 @@ _MUTABLE = (dict, list, set, deque)
 _API_KEY_NAME = re.compile(r"(api_?key|(access|api|auth|bearer)_?token)$", re.IGNORECASE)
 _API_KEY_TEXT = re.compile(r"(sk[-_]|Bearer )\S{20,}$")
 _TASK_KEY_SUFFIX = re.compile(r"~(t[0-9a-v]{26}|task-\d+)~\d+~r")  # of t.proxy's token, which differs in each run
-_MUTATORS = {"add", "append", "clear", "discard", "extend", "insert", "pop", "popleft", "remove", "setdefault", "update"}
-
-Variables = dict[tuple[int, str], Any]  # by the position of their first use, and their name
 
 
 @dataclasses.dataclass(slots=True)
@@ -121,8 +119,7 @@ def _combine(args: tuple[Any, ...], variables: Variables) -> Identity:
 
 def _api_keys(function: Any, args: tuple[Any, ...], variables: Mapping[str, Any]) -> list[str]:
     named = [*variables.items(), *(("", value) for value in args)]
-    if code := getattr(function, "__code__", None):
-        named += zip(code.co_varnames[isinstance(function, types.MethodType) : code.co_argcount], args, strict=False)
+    named += zip(closures.parameter_names(function), args, strict=False)
     return [
         value for name, value in named if isinstance(value, str) and (_API_KEY_NAME.search(name) or _API_KEY_TEXT.match(value))
     ]
@@ -130,7 +127,7 @@ def _api_keys(function: Any, args: tuple[Any, ...], variables: Mapping[str, Any]
 
 def captured(function: object, constant: bool) -> Variables:
     """Returns a function's small captured data. constant omits the containers that a loop may be filling with its results."""
-    if type(function) is types.FunctionType and not function.__closure__ and "<locals>" not in function.__qualname__:
+    if closures.captures_nothing(function):
         return {}
     omitted = _MUTABLE if constant else ()
     try:
@@ -148,13 +145,8 @@ def opaque_parts(function: Any, args: tuple[Any, ...]) -> list[Any]:
         function = function.func
     if isinstance(function, types.MethodType):
         args = (function.__self__, *args)
-    parts = [None if getattr(function, "__closure__", None) else function, *(value for value in args if not is_data(value))]
-    return [_instructions(part) if isinstance(part, types.FunctionType | types.MethodType) else part for part in parts]
-
-
-def _instructions(function: object) -> object:
-    code = getattr(function, "__code__", None)  # a cached method has none
-    return (code.co_code, code.co_consts, code.co_names) if code else function
+    parts = [None if closures.has_closure(function) else function, *(value for value in args if not is_data(value))]
+    return [closures.instructions(part) if isinstance(part, types.FunctionType | types.MethodType) else part for part in parts]
 
 
 def are_same(parts: list[Any], others: list[Any]) -> bool:
@@ -237,39 +229,10 @@ def _flatten(value: Any, seen: dict[int, object]) -> Any:
 
 def _variables(function: Any) -> Variables:
     """Omits the variables that the function may change, because a replay skips that change."""
-    values: Variables = {}
-    if isinstance(function, types.MethodType):
-        values[-1, ""] = function.__self__
-        function = function.__func__
-    if not isinstance(function, types.FunctionType) or hasattr(function, "__wrapped__"):
-        return {}
-    code = function.__code__
-    assigned, mutates = _writes(code)
-    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
-        if name not in assigned:
-            with suppress(ValueError):  # it has no value yet
-                values[_first_uses(code).get(name, 0), name] = cell.cell_contents
-    if "<locals>" in function.__qualname__:  # as in `lambda who=who:`
-        defaults = *(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()
-        values |= {(len(code.co_freevars) + i, ""): value for i, value in enumerate(defaults)}
+    values, mutates = closures.variables(function)
     return {
         k: value for k, value in values.items() if not mutates or (type(value).__hash__ is not None and not _is_record(value))
     }
-
-
-@functools.lru_cache(maxsize=1024)
-def _first_uses(code: types.CodeType) -> dict[str, int]:
-    names = [i.argval for i in dis.get_instructions(code) if i.opname == "LOAD_DEREF"]
-    names += [name for inner in code.co_consts if isinstance(inner, types.CodeType) for name in _first_uses(inner)]
-    return {name: position for position, name in enumerate(dict.fromkeys(n for n in names if n in code.co_freevars))}
-
-
-@functools.lru_cache(maxsize=1024)
-def _writes(code: types.CodeType) -> tuple[set[str], bool]:
-    """Returns the captured variables that the code assigns, and whether it appears to modify any object."""
-    instructions = list(dis.get_instructions(code))
-    stores = any(i.opname in ("STORE_SUBSCR", "DELETE_SUBSCR", "STORE_ATTR") for i in instructions)
-    return {i.argval for i in instructions if i.opname == "STORE_DEREF"}, stores or not _MUTATORS.isdisjoint(code.co_names)
 
 
 def _is_small_data(value: Any) -> bool:

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Gener
 from datetime import datetime
 from typing import Any, NoReturn, TypeAlias, TypeVar, TypeVarTuple, Unpack, cast, overload
 
+from .._core.blocking import drive
 from .._core.options import CallOptions, Duration, MapOptions, StepOptions
 from .._errors import Cancelled, StepError
 from .._introspection.event_loop import check_loop
@@ -15,7 +16,6 @@ from .._introspection.lineage import track_tasks
 from .._records import File
 from .._tasks.attempt import Attempt, running_loop
 from .._tasks.task import Task
-from .runners import drive
 from .steps import Steps
 
 T = TypeVar("T")

@@ -6,11 +6,11 @@ from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import Any
 
+from .._core.caller import origin
 from .._core.config import log
 from .._core.frames import Frame, enclosing, promise, racing
 from .._errors import Cancelled, PermanentError, ReleaseError, StepError, ThrottledError
 from .._introspection import lineage as _lineage
-from .._introspection.threads import origin
 from .._tasks.attempt import TRY_TIMED_OUT, Attempt
 from .history import DiffersError, Json, Names, scope_of
 from .identity import Identity

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._core.frames import Frame, promise
+from .._introspection.event_loop import may_be_busy
 from .._tasks.attempt import running_loop
 from .._transport.link import io_loop
 from .history import Json, Names
@@ -111,7 +112,7 @@ class Order:
         self._advance(frame.names)
 
     def _count_down(self, loop: asyncio.AbstractEventLoop, queue: _Queue, turn: _Turn, left: int) -> None:
-        if left and queue.holder is turn and getattr(loop, "_ready", True):  # asyncio's own loop shows when it is idle
+        if left and queue.holder is turn and may_be_busy(loop):
             loop.call_soon(self._count_down, loop, queue, turn, left - 1)
         else:
             self._end_head_start(queue, turn)

@@ -6,16 +6,16 @@ yield, so `drive` completes such a coroutine on the handler's own thread, withou
 
 import asyncio
 import concurrent.futures
-import contextvars
 import inspect
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import suppress
 from typing import Any, TypeVar, cast
 
+from .._core.blocking import drive, on_thread
+from .._core.caller import note_executor
 from .._core.frames import expiries, promise, racing
 from .._errors import Cancelled, PermanentError
-from .._introspection.threads import note_executor
 from .._tasks.attempt import Attempt, running_loop
 from .store import Future, StepStore
 
@@ -24,39 +24,10 @@ T = TypeVar("T")
 SWEEP_SECONDS = 0.5  # after a stop, for the handler to cancel its own asyncio tasks
 
 
-def drive(coroutine: Coroutine[Any, Any, T]) -> T:
-    try:
-        coroutine.send(None)
-    except StopIteration as stop:
-        return cast(T, stop.value)
-    raise AssertionError("a blocking operation yielded")
-
-
-def on_thread(work: Callable[[], Any]) -> Future:
-    """Uses a daemon thread: a pool would limit the concurrency and delay the process's exit."""
-    future, context = promise(), contextvars.copy_context()
-
-    def run() -> None:
-        try:
-            future.set_result(context.run(work))
-        except BaseException as error:
-            future.set_exception(error)
-
-    threading.Thread(target=run, name="quorate-step", daemon=True).start()
-    return future
-
-
 async def resolve(value: Any) -> Any:
     while inspect.isawaitable(value):
         value = await value
     return value
-
-
-def is_async(function: Callable[..., Any]) -> bool:
-    if inspect.isfunction(function) and not vars(function):  # the general case costs a tenth of a step
-        return bool(function.__code__.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR))
-    candidates = function, inspect.unwrap(function), type(function).__call__
-    return any(inspect.iscoroutinefunction(f) or inspect.isasyncgenfunction(f) for f in candidates)
 
 
 class BlockingRunner:

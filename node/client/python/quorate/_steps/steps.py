@@ -29,9 +29,11 @@ from .._errors import (
     StepTimeoutError,
     UnavailableError,
 )
+from .._introspection import type_hints
+from .._introspection.closures import is_async
 from .._introspection.lineage import clock
 from .._records import File
-from .._tasks.attempt import YIELDED, Attempt
+from .._tasks.attempt import THROTTLED_SECONDS, YIELDED, Attempt
 from .._tasks.keyed import Send, new_message_id
 from .._tasks.task import Task
 from .._transport.outages import Outage
@@ -43,8 +45,8 @@ from .identity import Identity
 from .middleware import around_step
 from .operations import MAX_STEPS, Operations
 from .plain_values import warn_about_lost_class
-from .runners import AsyncRunner, BlockingRunner, is_async
-from .store import THROTTLED_SECONDS, Future, StepStore
+from .runners import AsyncRunner, BlockingRunner
+from .store import Future, StepStore
 from .tool_state.replay import restore_inside
 from .tries import Policy, Tries
 from .uncaught import Uncaught
@@ -77,7 +79,7 @@ class Steps:
         if not callable(function):
             _discard(function)
             raise self._store.fatal(f"step {name!r} needs a function, as in t.step(name, function, argument), not its result")
-        hint = hint or _codec.returned(function)
+        hint = hint or type_hints.returned(function)
         with self._open_call(name, function, args, options) as frame:
             self._require_distinct(frame, function, args, options)
             frame.call = function, args
@@ -348,7 +350,7 @@ class Steps:
             raise self._store.fatal(f"a replay cannot tell the items of map {name!r} apart; use dataclasses, or pass identity=")
         variables = {} if "identity" in options else _identity.captured(function, constant=True)
         identities = [_identity.of_item(identity(item), variables) if identity else Identity() for item in items]
-        retry, hint = self._retry(name, options), _codec.returned(function)
+        retry, hint = self._retry(name, options), type_hints.returned(function)
         indexes = iter(range(len(items)))
 
         async def lane() -> None:

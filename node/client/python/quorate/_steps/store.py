@@ -16,7 +16,7 @@ from .._core.frames import Branch, Frame, enclosing, expiries, promise
 from .._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
 from .._introspection.event_loop import expire_own_timeout, has_pending_timeout
 from .._introspection.lineage import clock
-from .._tasks.attempt import STOPPED, SUSPENDED, YIELDED, Attempt, running_loop
+from .._tasks.attempt import STOPPED, SUSPENDED, THROTTLED_SECONDS, YIELDED, Attempt, running_loop
 from .._transport.cluster import LONG_POLL_SECONDS, Node
 from .._transport.link import start
 from .history import History, Json, Names
@@ -28,7 +28,6 @@ MAX_RECORDS = 1024  # of submissions and signals in one request
 BATCH_BYTES = 900 << 10  # below the request limit of nginx; a larger step is sent alone
 IDLE_SECONDS = 1.0  # of waiting before the handler suspends
 TEST_IDLE_SECONDS = 0.1  # the same in the test runner
-THROTTLED_SECONDS = 2.0  # of repeating a child beyond the quota before the task is released, and the least delay then
 SETTLE_SECONDS = 0.02  # for callbacks that became ready while the handlers' loop was blocked
 LAST_SAVE_SECONDS = 8  # the longest that unsaved values delay an outcome
 TEST_FINISH_SECONDS = 2  # for running functions after an uncaught error in the test runner; otherwise one lease period

@@ -21,6 +21,7 @@ from .._errors import (
     describe,
     describe_in_full,
 )
+from .._introspection.tracebacks import program_stack
 from .._tasks.attempt import TRY_TIMED_OUT, Attempt
 from .._transport.link import start
 from .._transport.outages import (
@@ -277,5 +278,6 @@ class Tries:
             flags["permanent"] |= not (inner.errors or outage) and is_client_error(error)  # no other call's outage explains it
             if flags["retryable"] and isinstance(attempt.ending, ReleaseError) and not frame.names.prefix:
                 await self._operations.defer(attempt.ending)  # this run can no longer handle it, so the next one tries again
-        request = self._operations.request(frame, error=describe_in_full(error, *status_and_code(error)), took_seconds=took)
+        text = describe_in_full(error, program_stack(error), *status_and_code(error))
+        request = self._operations.request(frame, error=text, took_seconds=took)
         await self._operations.save(request | {flag: True for flag, is_set in flags.items() if is_set})

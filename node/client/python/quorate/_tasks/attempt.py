@@ -12,12 +12,12 @@ from contextlib import contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
+from .._core.caller import calling_attempt
+from .._core.caller import current as current
 from .._core.config import log
 from .._core.frames import enclosing, expiries
 from .._core.host_clock import Offsets, read_offsets, skipped_since
 from .._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
-from .._introspection.threads import calling_attempt
-from .._introspection.threads import current as current
 from .._transport.cluster import Cluster, Node, handler_task
 from .._transport.link import io_loop, start
 from .._transport.outages import Classifier, Outage, ask_classifier, outage_of, rate_limit
@@ -33,6 +33,7 @@ T = TypeVar("T")
 OUTAGE_FORMAT = 6  # the ledger format that has outages and recorded requests
 NOTES_FORMAT = 7  # the first in which the retry of a keyed run takes no record that starts with "!" for an effect
 PROBE_SECONDS = 2.0
+THROTTLED_SECONDS = 2.0  # of repeating a child beyond the quota before the task is released, and the least delay then
 USABLE_LEASE = 0.9  # the rest is a margin for clock drift
 DEADLINE_SKEW_SECONDS = 5  # this close to its deadline by the local clock, a task starts only after the cluster has agreed
 MAX_LOG_BYTES = 64 << 10

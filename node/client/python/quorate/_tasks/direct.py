@@ -5,15 +5,14 @@ contact with a node, opens tunnels through a proxy, and handles every failure.
 """
 
 import asyncio
-import signal
 import socket
 import time
-import traceback
 from contextlib import suppress
 from typing import Any
 
 from .._core import codec as _codec
-from .._steps.runners import drive
+from .._core.blocking import drive
+from .._introspection.tracebacks import is_from_signal_handler
 from .._transport import cluster as _cluster
 from .._transport import idempotency_keys as _keys
 from .._transport.cluster import Cluster, Node
@@ -39,7 +38,7 @@ def post(cluster: Cluster, path: str, body: dict[str, Any]) -> Any:
     try:
         response, text = _exchange(cluster, node, node.head("POST", path, headers, len(data)) + data)
     except NETWORK_ERRORS as error:
-        if _is_from_signal_handler(error):
+        if is_from_signal_handler(error):
             raise
         _keys.keep(body)
         is_timeout = isinstance(error, TimeoutError)  # otherwise, the node may only have closed an idle connection
@@ -84,13 +83,6 @@ def _exchange(cluster: Cluster, node: Node, request: bytes) -> tuple[Response, b
     finally:
         if connection:
             connection.close()
-
-
-def _is_from_signal_handler(error: Exception) -> bool:
-    """A program may limit a call with an alarm whose handler raises TimeoutError, which must reach the program."""
-    handlers = [signal.getsignal(number) for number in signal.valid_signals()]
-    codes = [getattr(getattr(handler, "func", handler), "__code__", None) for handler in handlers]
-    return any(frame.f_code in codes for frame, _ in traceback.walk_tb(error.__traceback__))
 
 
 def _idle_socket(node: Node) -> socket.socket | None:

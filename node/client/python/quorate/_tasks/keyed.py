@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 from urllib.parse import urlencode
 
 from .._core import codec as _codec
+from .._core.blocking import drive, on_thread
+from .._core.caller import calling_attempt
 from .._core.options import Duration
 from .._errors import Cancelled, UnavailableError, WaitTimeoutError
-from .._introspection.threads import calling_attempt
 from .._records import Event
-from .._steps.runners import drive, on_thread
-from .._steps.store import THROTTLED_SECONDS
 from .._transport.link import start
-from .attempt import block, bridge, running_loop
+from .attempt import THROTTLED_SECONDS, block, bridge, running_loop
 from .events import EventReader
 from .long_poll import LongPoll
 from .values import PublishedValues

@@ -9,10 +9,10 @@ from urllib.parse import quote
 
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
+from .._core.caller import calling_attempt, origin
 from .._core.config import log
 from .._core.options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
 from .._errors import UNCAUGHT_MARK, OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
-from .._introspection.threads import calling_attempt, origin
 from .._records import Event, Step, Ticket
 from .._transport import idempotency_keys as _keys
 from .._transport.cluster import Node, Raw

@@ -1,9 +1,10 @@
 """Recognizes the outages of database, RPC, AWS and MCP clients by their errors' types and codes, without importing them."""
 
-import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
+
+from .._introspection.tracebacks import was_raised_in
 
 # Class 08 is a connection exception. The others: too many connections, a shutdown, a crash, a start, an idle timeout.
 _SQLSTATES = ("08000", "08001", "08003", "08006", "08007", "53300", "57P01", "57P02", "57P03", "57P05")
@@ -44,11 +45,6 @@ def code_of(error: Any) -> str:
                 return code
         return str(error.response["Error"]["Code"])
     return ""
-
-
-def was_raised_in(error: BaseException, module: str, function: str) -> bool:
-    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
-    return any((frame.f_globals.get("__name__"), frame.f_code.co_name) == (module, function) for frame in frames)
 
 
 def _postgres(error: Any, classes: set[str]) -> bool | None:

@@ -3,7 +3,6 @@
 The HTTP and model clients are not dependencies, so their errors are recognized by attributes and class names.
 """
 
-import dis
 import errno
 import itertools
 import json
@@ -30,7 +29,8 @@ from .._errors import (
     causes,
     describe,
 )
-from .client_errors import code_of, is_client_outage, is_database_error, was_raised_in
+from .._introspection.tracebacks import is_raised_by_network, was_raised_in
+from .client_errors import code_of, is_client_outage, is_database_error
 
 MAX_RESET_SECONDS = 60  # the longest Retry-After that a step or a task waits for by default, except an uncaught 429's
 BODY_BYTES = 4 << 10
@@ -48,10 +48,6 @@ _CONNECTION_ERRORS = _TIMEOUTS | {
     *("ConnectionError", "gaierror", "SSLEOFError", "IncompleteRead", "IncompleteReadError"),  # the standard library
     *("ChunkedEncodingError", "NetworkError", "RemoteProtocolError"),  # requests and httpx
     *("ClientConnectionError", "ClientPayloadError", "APIConnectionError"),  # aiohttp, OpenAI and Anthropic
-}
-_NETWORK_PACKAGES = {
-    *("socket", "ssl", "http", "urllib", "urllib3", "requests", "aiohttp", "websockets"),
-    *("httpx", "httpcore", "httpx2", "httpcore2"),
 }
 _INVALID_REQUESTS = {"UnsupportedProtocol", "LocalProtocolError", "InvalidURL"}  # model clients wrap them as connection errors
 
@@ -226,20 +222,7 @@ def _is_own_timeout(error: BaseException) -> bool:
     """Sockets, aiohttp, asyncio, futures and programs all raise a plain TimeoutError, so only its origin tells them apart."""
     if type(error) is not TimeoutError:
         return isinstance(error, TryTimeoutError | WaitTimeoutError)
-    return error.errno is None and not (_is_raised_by_network(error) or was_raised_in(error, "asyncpg.connection", "connect"))
-
-
-def _is_raised_by_network(error: BaseException) -> bool:
-    origin = error.__traceback__
-    if origin is None:
-        return False
-    while origin.tb_next:
-        origin = origin.tb_next
-    if origin.tb_frame.f_globals.get("__name__", "").partition(".")[0] in _NETWORK_PACKAGES:
-        return True
-    # The methods of a socket are built in, so their errors appear in their caller's frame.
-    is_raise_statement = origin.tb_frame.f_code.co_code[origin.tb_lasti] == dis.opmap["RAISE_VARARGS"]
-    return not is_raise_statement and str(error).endswith("timed out")
+    return error.errno is None and not (is_raised_by_network(error) or was_raised_in(error, "asyncpg.connection", "connect"))
 
 
 def _response_of(error: BaseException) -> _Response | None:

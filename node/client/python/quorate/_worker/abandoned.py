@@ -6,8 +6,6 @@ If none of them returns for HUNG_SECONDS, it stops with HungHandlersError. The o
 """
 
 import asyncio
-import os
-import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -22,7 +20,6 @@ HUNG_SECONDS = 60
 CHECK_SECONDS = 1
 REPORT_SECONDS = 10  # between reports of an unchanged count
 REPORT_TIMEOUT_SECONDS = 2
-EXIT_SECONDS = 5  # for the interpreter to shut down after a HungHandlersError
 
 
 class Abandoned:
@@ -78,18 +75,3 @@ class Abandoned:
         body = {"heartbeats": [], "abandoned_handlers": {"agent_id": self._agent_id, "count": count, "limit": self._limit}}
         with suppress(QuorateError, TimeoutError):  # an older node rejects it; a lost report is repeated or expires
             await asyncio.wait_for(self._cluster.call("POST", "/v1/agents/heartbeats", body), REPORT_TIMEOUT_SECONDS)
-
-
-def bound_exit() -> None:
-    """Ends the process if its shutdown blocks. Python waits for all pool threads at exit, also those of a hung handler."""
-    exiting = threading.Event()
-
-    def end_process() -> None:
-        exiting.wait()
-        time.sleep(EXIT_SECONDS)
-        os._exit(1)
-
-    # Functions of the module atexit run too late, after that wait.
-    if register := getattr(threading, "_register_atexit", None):
-        threading.Thread(target=end_process, name="quorate-exit", daemon=True).start()
-        register(exiting.set)

@@ -11,15 +11,15 @@ from typing import Any
 
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
+from .._core.blocking import drive
+from .._core.caller import origin
 from .._core.frames import Frame, enclosing, expiries
 from .._core.options import Duration, seconds
 from .._errors import PermanentError, QuorateError, ReleaseError, Suspended, UnavailableError
-from .._introspection.threads import origin
 from .._proxy.settings import Proxy, proxy_of
 from .._steps import checkpoints as _checkpoints
 from .._steps.locks import REQUEUE_SECONDS, Block, inside, locks_of
 from .._steps.methods import AsyncSteps, BlockingSteps
-from .._steps.runners import drive
 from .._steps.steps import Steps
 from .._tasks.attempt import HANDED_OFF, Attempt, block, bridge
 from .._transport.cluster import LONG_POLL_SECONDS

@@ -12,6 +12,7 @@ from typing import Any
 
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
+from .._core.caller import note_executor
 from .._core.config import log
 from .._errors import (
     TIMED_OUT_PREFIX,
@@ -28,9 +29,11 @@ from .._errors import (
     describe_in_full,
 )
 from .._introspection import mcp_errors as _mcp_transport
-from .._introspection.threads import note_executor, track_threads
+from .._introspection import type_hints
+from .._introspection.closures import is_async
+from .._introspection.threads import track_threads
+from .._introspection.tracebacks import program_stack
 from .._steps.middleware import around_attempt
-from .._steps.runners import is_async
 from .._steps.uncaught import Uncaught
 from .._tasks.attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt, current
 from .._transport.cluster import handler_task
@@ -66,11 +69,11 @@ class Handler:
     @cached_property
     def input_type(self) -> Any:  # resolved on first use, when forward references exist
         index = 0 if self._input_only else 1
-        return _codec.annotation(self._function, self._parameters[index]) if len(self._parameters) > index else Any
+        return type_hints.annotation(self._function, self._parameters[index]) if len(self._parameters) > index else Any
 
     @cached_property
     def result_type(self) -> Any:
-        return _codec.annotation(self._function, "return")
+        return type_hints.annotation(self._function, "return")
 
     async def load_input(self, attempt: Attempt) -> Any:
         """Returns the handler's input as JSON. An exception fails the attempt."""
@@ -250,7 +253,7 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
         log.warning("task %s failed in attempt %d: %s", attempt.id, attempt.lease["attempt"], line, exc_info=trace)
         if not expected:  # not in the error, which programs compare and the cluster searches for the names of steps
             attempt.log.release(repeated=False)
-            attempt.log.write(f"{UNCAUGHT_MARK}{describe_in_full(error)}\n")
+            attempt.log.write(f"{UNCAUGHT_MARK}{describe_in_full(error, program_stack(error))}\n")
     verdict = "unknown" if attempt.is_effect and not not_done else "fail"
     if (attempt.unreadable or error is attempt.misfit) and attempt.protocol >= 2 and verdict == "fail":
         settlement["unreadable"] = True

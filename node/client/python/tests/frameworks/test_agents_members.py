@@ -15,13 +15,13 @@ from mcp.client import streamable_http
 
 from quorate import AsyncContext, openai_agents
 from quorate._introspection import agents_members as _agents_members
+from quorate._introspection import mcp_client
 from quorate._introspection import private_members as _private_members
-from quorate._proxy import mcp_calls as _mcp_calls
 
 TESTED = r", which Quorate needs; install a tested version of openai-agents \(0\.10\.x\)"
 IMPORTED = {  # by the module of the adapter
     "_adapters.openai_agents.model": ["usage.deserialize_usage", "usage.serialize_usage"],
-    "openai_agents": ["run.get_default_agent_runner", "run.set_default_agent_runner"],
+    "_introspection.agents_members": ["run.get_default_agent_runner", "run.set_default_agent_runner"],
     "_adapters.openai_agents.tool": [
         "agent_tool_state.consume_agent_tool_run_result",
         "agent_tool_state.get_agent_tool_state_scope",
@@ -130,7 +130,7 @@ class Members(scripted.Case):
             "RequestContext.read_stream_writer": mock.patch.object(streamable_http, "RequestContext", request_context),
         }
         for name, removal in removals.items():
-            with removal, mock.patch.object(_mcp_calls, "_wrap_client", _mcp_calls._wrap_client.__wrapped__):
+            with removal, mock.patch.object(mcp_client, "_wrap_client", mcp_client._wrap_client.__wrapped__):
                 self.assertRegex(self.error(), rf"mcp \d\S+ has no {name}, .*tested version of mcp \(1\.x\)")
 
     def test_an_untested_version_gets_one_warning(self) -> None:

@@ -22,11 +22,11 @@ from typing import Any
 from langgraph import types
 from langgraph.errors import GraphRecursionError
 
+from ..._core.blocking import drive
 from ..._errors import PermanentError, StepError
 from ..._introspection.langgraph_members import check_resume_channel
 from ..._steps.history import Json
 from ..._steps.identity import Identity
-from ..._steps.runners import drive
 from ..._steps.steps import Steps
 from ..._steps.tool_state.option import require_no_tool_state
 from ..._tasks.attempt import current

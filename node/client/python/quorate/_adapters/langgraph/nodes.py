@@ -14,8 +14,8 @@ from langchain_core.runnables import RunnableSequence, RunnableWithFallbacks
 from langchain_core.runnables.base import RunnableBindingBase
 from langgraph.pregel import Pregel
 
+from ..._core.blocking import drive
 from ..._introspection.langgraph_members import LANGGRAPH
-from ..._steps.runners import drive
 from .tools import NodeRun, running_node
 
 _PARTS = {  # the public fields in which a runnable holds others

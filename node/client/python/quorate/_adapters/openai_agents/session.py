@@ -6,8 +6,8 @@ from typing import Any
 from agents import SQLiteSession
 
 from ..._introspection.agents_members import AGENTS
+from ..._introspection.objects import package_of
 from ..._steps import identity as _identity
-from ..._steps.tool_state.snapshot import package_of
 from .steps import RunSteps
 
 

@@ -19,13 +19,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+from ..._core.blocking import drive, on_thread
 from ..._core.config import log
 from ..._core.frames import promise
 from ..._errors import Cancelled, ReleaseError, RestartError
 from ..._steps import identity as _identity
 from ..._steps.history import DiffersError, Names
 from ..._steps.identity import Identity
-from ..._steps.runners import drive, on_thread
 from ..._steps.steps import Steps
 
 CLAIM_SECONDS = 1.0  # for a slower branch to claim its saved run, before another run takes that by position

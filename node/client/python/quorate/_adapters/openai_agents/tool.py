@@ -20,7 +20,7 @@ from ..._proxy import mcp_calls as _mcp_calls
 from ..._proxy.tool_waits import in_adapter, is_tool_outage
 from ..._steps.runners import resolve
 from ..._steps.tool_state.journal import Call, Run
-from ..._steps.tool_state.unsaved import warning_of_changes
+from ..._steps.tool_state.unsaved import SHARED, warning_of_changes
 from ..._steps.uncaught import Uncaught
 from .questions import adopt_questions, pass_questions
 from .steps import RunSteps, Unsaved, is_tagged
@@ -69,7 +69,7 @@ class ToolCall:
         self._nested = nested
         self._is_mcp = is_mcp
         self._captures = captures(tool, variables.local, run.journal.packages) if variables else {}
-        self._globals = variables.globals_of(tool) if variables else []
+        self._globals = [(name, SHARED, read) for name, read in variables.globals_of(tool).items()] if variables else []
         self._agent_tool = agent_tool
         self._name = f"tool/{context.tool_call_id}"
         self._waits = bool(steps.core._outage_wait(self._name, {}))

@@ -10,8 +10,9 @@ from collections import deque
 from dataclasses import dataclass, field
 from typing import Any
 
+from ..._introspection.objects import SCALARS, package_of
 from .. import identity as _identity
-from .snapshot import ABSENT, FIELDS_SET, MAX_DEPTH, SCALARS, Snapshot, declared_fields, package_of
+from .snapshot import ABSENT, FIELDS_SET, MAX_DEPTH, Snapshot, declared_fields
 
 DIGEST_CHARS = 12
 

@@ -25,6 +25,7 @@ from typing import Any
 from ..._core import codec as _codec
 from ..._core.config import log
 from ..._core.frames import Frame
+from ..._introspection.objects import is_library_value
 from ..history import Json, scope_of
 from ..steps import Steps
 from .patch import describe, is_captured, marks, read, write
@@ -39,7 +40,7 @@ from .replay import (
     record_names,
     variables_of,
 )
-from .snapshot import CAPTURED, Difference, Snapshot, is_library_value, losses
+from .snapshot import CAPTURED, Difference, Snapshot, losses
 from .unsaved import MAX_WATCHED, PRIVATE, SHARED, Watched, private_data
 
 MAX_WATCHED_MEMBERS = 20_000  # a larger context is compared only when a tool starts, first reads it, or ends

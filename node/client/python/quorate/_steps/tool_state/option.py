@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from typing import Any
 
 from ..._core.frames import Frame
+from ..._introspection.objects import is_data_class, package_of
 from ..steps import Steps
 from .journal import Call, Journal, Run
 from .replay import OPTION_REMOVED, named_records
-from .snapshot import is_data_class, package_of
 from .unsaved import warning_of_changes
 
 _IMMUTABLE = (enum.Enum, type, str, bytes, int, float)

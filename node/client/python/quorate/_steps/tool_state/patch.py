@@ -14,23 +14,10 @@ from zoneinfo import ZoneInfo
 
 from ..._core import codec as _codec
 from ..._core.config import log
+from ..._introspection.objects import SEQUENCES, SETS, is_data_class, package_of
 from ..history import Json
 from .baseline import Baseline
-from .snapshot import (
-    ABSENT,
-    CAPTURED,
-    SEQUENCES,
-    SETS,
-    create_error,
-    declared_fields,
-    digest_of,
-    fields_of,
-    is_data_class,
-    is_number,
-    is_parsed,
-    losses,
-    package_of,
-)
+from .snapshot import ABSENT, CAPTURED, create_error, declared_fields, digest_of, fields_of, is_number, is_parsed, losses
 
 MAX_MARKED_OBJECTS = 4096
 MAX_MARKS = 10_000  # of one object

@@ -20,10 +20,10 @@ import inspect
 import json
 import re
 from collections.abc import Callable, Container, Iterable
-from contextlib import suppress
 from typing import Any
 
 from ..._core.config import log
+from ..._introspection.closures import reachable_values
 from .. import identity as _identity
 from ..history import History, Json, _paths
 from ..store import StepStore
@@ -151,15 +151,10 @@ def variables_of(function: Any, args: tuple[Any, ...], is_named: bool) -> dict[s
         function = function.func
     if inspect.ismethod(function):
         variables["self"] = function.__self__
-    elif not is_named and (frame := getattr(function, "ag_frame", None)):  # an async generator that was passed to t.stream
-        code = frame.f_code
-        names = (*code.co_varnames[: code.co_argcount], *code.co_freevars)
-        variables |= {name: value for name, value in frame.f_locals.items() if name in names}
-    elif not is_named and inspect.isfunction(function):
-        args = (*args, *(function.__defaults__ or ()))
-        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            with suppress(ValueError):  # it has no value yet
-                variables[name] = cell.cell_contents
+    elif not is_named:
+        captured, defaults = reachable_values(function)
+        variables |= captured
+        args = (*args, *defaults)
     variables |= {str(position): value for position, value in enumerate(args)}
     for name, value in list(variables.items()):
         members = value if isinstance(value, dict) else getattr(value, "__dict__", {})

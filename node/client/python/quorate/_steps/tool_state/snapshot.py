@@ -5,17 +5,12 @@ A value that the earlier snapshot contains is a reference to its path, so aliase
 """
 
 import asyncio
-import dataclasses
 import enum
-import functools
-import io
 import math
 import operator
 import re
-import sys
-import traceback
 import types
-from collections import ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from datetime import datetime
@@ -23,6 +18,16 @@ from pathlib import PurePath
 from typing import Any
 
 from ..._core import codec as _codec
+from ..._introspection.objects import (
+    CONTAINERS,
+    SCALARS,
+    is_application_client,
+    is_client_object,
+    is_data_class,
+    is_library_client,
+    members_of,
+    package_of,
+)
 from .. import identity as _identity
 from ..history import Json
 
@@ -31,78 +36,9 @@ MAX_FIELDS = 256  # of an object whose field names are saved
 MAX_DESCRIBED = 16  # objects of one change whose field names are saved, outermost first
 
 Path = tuple[Any, ...]
-SEQUENCES = (list, deque, tuple, bytearray)
-SETS = (set, frozenset)
 ABSENT = object()
 CAPTURED = "!captured:"  # starts the path of a captured variable
 FIELDS_SET = "__pydantic_fields_set__"  # a model's list of its assigned fields, which is not the application's data
-
-SCALARS: frozenset[type] = frozenset({str, int, float, bool, type(None)})
-_CONTAINERS = (dict, *SEQUENCES, *SETS)
-_LIBRARY_CONTAINERS = (*_CONTAINERS, ChainMap, Counter, OrderedDict, UserDict, UserList, defaultdict, types.SimpleNamespace)
-_CLIENT_METHODS = ("__enter__", "__aenter__", "aclose", "connect")
-
-
-def package_of(cls: type) -> str:
-    return cls.__module__.partition(".")[0]
-
-
-def application_packages(context: object) -> frozenset[str]:
-    """Returns the packages of the SDK's caller and of the context's class, which may be installed like any library."""
-    callers = (frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in traceback.walk_stack(sys._getframe()))
-    packages = {next((package for package in callers if package != "quorate"), "")}
-    if not any(hasattr(type(context), name) for name in _CLIENT_METHODS):
-        packages.add(package_of(type(context)))
-    return frozenset(packages - sys.stdlib_module_names - {"quorate", "agents"})
-
-
-@functools.lru_cache(maxsize=1024)
-def is_data_class(cls: Any, packages: frozenset[str]) -> bool:
-    """Data are containers, dataclasses, Pydantic models and the application's plain classes. packages are the application's."""
-    package = package_of(cls)
-    if cls in _LIBRARY_CONTAINERS:
-        return True
-    if package in ("quorate", "agents") or issubclass(cls, (enum.Enum, type, BaseException, *SCALARS, *_codec.TEXT_TYPES)):
-        return False
-    if dataclasses.is_dataclass(cls) or hasattr(cls, "model_fields"):
-        return True
-    return not (is_library(package, packages) or any(hasattr(cls, name) for name in _CLIENT_METHODS))
-
-
-def is_library(package: str, packages: frozenset[str]) -> bool:
-    file = getattr(sys.modules.get(package), "__file__", None) or ""
-    is_installed = package not in packages and re.search(r"(site|dist)-packages", file)
-    return bool(package == "quorate" or package in sys.stdlib_module_names or is_installed)
-
-
-@functools.lru_cache(maxsize=1024)
-def _is_application_client(cls: Any, packages: frozenset[str]) -> bool:
-    """Returns whether only a client's methods keep one of the application's classes from being data."""
-    return _has_client_methods(cls) and not (package_of(cls) == "agents" or is_library(package_of(cls), packages))
-
-
-def _is_library_client(cls: type, packages: frozenset[str]) -> bool:
-    """The base classes in contextlib have no attributes."""
-    return _has_client_methods(cls) and package_of(cls) != "contextlib" and is_library(package_of(cls), packages)
-
-
-def _has_client_methods(cls: type) -> bool:
-    return any(hasattr(cls, name) for name in _CLIENT_METHODS)
-
-
-def _is_client(value: object) -> bool:
-    cls = type(value)
-    return cls not in (io.StringIO, io.BytesIO) and any(hasattr(cls, method) for method in (*_CLIENT_METHODS, "close"))
-
-
-def is_resource(value: object) -> bool:
-    """Returns whether the value is code or a client, which has no state of the task."""
-    return callable(value) or _is_client(value) or package_of(type(value)) in ("quorate", "agents")
-
-
-def is_library_value(value: object) -> bool:
-    """Returns whether a value that is not data may have state of the task, as a DataFrame does."""
-    return not (issubclass(type(value), (enum.Enum, *SCALARS, *_codec.TEXT_TYPES)) or is_resource(value))
 
 
 def is_parsed(cls: type) -> bool:
@@ -110,30 +46,11 @@ def is_parsed(cls: type) -> bool:
     return issubclass(cls, PurePath) or cls.__module__ in ("fractions", "ipaddress", "pydantic.networks")
 
 
-def members_of(value: Any) -> Any:
-    """Returns a shallow copy: a list, a set, or a dict of items or attributes."""
-    if isinstance(value, _CONTAINERS):
-        return dict(value) if isinstance(value, dict) else set(value) if isinstance(value, SETS) else list(value)
-    members = dict(getattr(value, "__dict__", ()))
-    for name in _slots(value.__class__):
-        with suppress(AttributeError, ValueError):  # it is empty
-            members[name] = getattr(value, name)
-    return members
-
-
-@functools.lru_cache(maxsize=1024)
-def _slots(cls: Any) -> list[str]:
-    if cls is types.CellType:
-        return ["cell_contents"]
-    members = (item for base in cls.__mro__ for item in vars(base).items())
-    return [name for name, member in members if isinstance(member, types.MemberDescriptorType) and name != "__dict__"]
-
-
 def fields_of(value: object) -> list[str]:
     """Returns the names of an object's fields, and those of its dataclasses and Pydantic models as OUTER.INNER."""
     names = []
     declared = declared_fields(value)
-    for name, member in ({} if isinstance(value, _CONTAINERS) else members_of(value)).items():
+    for name, member in ({} if isinstance(value, CONTAINERS) else members_of(value)).items():
         if not declared or name in declared:
             names += [name, *(f"{name}.{inner}" for inner in declared_fields(member))]
     return names
@@ -203,13 +120,13 @@ class Snapshot:
 
     def _note_client(self, value: object) -> bool:
         cls: Any = type(value)
-        if not self._is_named or not _is_application_client(cls, self.packages):
+        if not self._is_named or not is_application_client(cls, self.packages):
             return False
-        self.clients[id(value)] = {} if isinstance(value, _CONTAINERS) else _attributes(value, is_private=True)
+        self.clients[id(value)] = {} if isinstance(value, CONTAINERS) else _attributes(value, is_private=True)
         return True
 
     def members_of(self, value: object) -> Any:
-        is_client = id(value) in self.clients and not isinstance(value, _CONTAINERS)
+        is_client = id(value) in self.clients and not isinstance(value, CONTAINERS)
         return _attributes(value, is_private=False) if is_client else members_of(value)
 
     def _is_own_client(self, root: object) -> bool:
@@ -300,13 +217,13 @@ class Difference:
 
     def _is_connection(self, target: object) -> bool:
         """Returns whether the client extends a library's, or has just connected. Its attributes may then be flags and tokens."""
-        if id(target) not in self._old.clients or isinstance(target, _CONTAINERS):
+        if id(target) not in self._old.clients or isinstance(target, CONTAINERS):
             return False
-        if any(_is_library_client(base, self._new.packages) for base in type(target).__mro__):
+        if any(is_library_client(base, self._new.packages) for base in type(target).__mro__):
             return True
         known = set(map(id, self._old.clients[id(target)].values()))
         acquired = (each for each in members_of(target).values() if id(each) not in known and id(each) not in self._old.paths)
-        return any(map(_is_client, acquired))
+        return any(map(is_client_object, acquired))
 
     def _encode(self, value: Any, depth: int = 0, by_value: bool = False) -> Any:
         cls: Any = type(value)
@@ -337,14 +254,14 @@ class Difference:
             return ["new", name, *self._encode_members(value, depth + 1, by_value)]
         if issubclass(cls, asyncio.Future):
             return _unsaved("future", value)
-        return _unsaved("client" if _is_client(value) else "lost", value)
+        return _unsaved("client" if is_client_object(value) else "lost", value)
 
     def _wraps_client(self, value: object) -> bool:
         """An object that has opened a client is one too, and its other attributes may be credentials."""
-        if isinstance(value, _CONTAINERS) or id(value) not in self._new.objects:
+        if isinstance(value, CONTAINERS) or id(value) not in self._new.objects:
             return False
         new = [member for member in members_of(value).values() if id(member) not in self._old.paths]
-        return any(_is_client(member) and not is_data_class(member.__class__, self._new.packages) for member in new)
+        return any(is_client_object(member) and not is_data_class(member.__class__, self._new.packages) for member in new)
 
     def _encode_members(self, value: Any, depth: int, by_value: bool) -> list[Any]:
         is_shared = not (by_value or isinstance(value, tuple | frozenset))

@@ -8,7 +8,7 @@ from contextlib import contextmanager, suppress
 from typing import Any
 
 from ..._core.config import log
-from .snapshot import is_resource, members_of
+from ..._introspection.objects import is_resource, members_of
 
 MAX_WATCHED = 16  # objects of one tool call
 MAX_STAMP_BYTES = 1 << 18  # of one object
