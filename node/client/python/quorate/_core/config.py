@@ -4,7 +4,6 @@ import json
 import logging
 import os
 import sys
-import tempfile
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -149,6 +148,8 @@ def save_fingerprint(old: str, new: str) -> None:
             return
         for login in outdated:
             login["authority"] = new
+        import tempfile  # slow to load, and rarely needed
+
         with tempfile.NamedTemporaryFile("w", dir=path.parent, prefix=".quorate-", delete=False) as file:  # mode 0600
             json.dump(logins, file, indent=2)
             file.flush()

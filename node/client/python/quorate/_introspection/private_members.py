@@ -2,7 +2,6 @@
 
 import functools
 import importlib
-import importlib.metadata
 from dataclasses import dataclass
 from typing import Any
 
@@ -50,6 +49,8 @@ class Framework:
 
 @functools.cache
 def _installed_version(distribution: str) -> str | None:
+    import importlib.metadata  # it is slow to load, and only the adapters need it
+
     try:
         return importlib.metadata.version(distribution)
     except importlib.metadata.PackageNotFoundError:

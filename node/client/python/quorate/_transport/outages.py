@@ -13,7 +13,6 @@ import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from email.utils import parsedate_to_datetime
 from types import SimpleNamespace
 from typing import Any
 
@@ -254,4 +253,6 @@ def _retry_after(headers: Mapping[str, str]) -> float:
         return float(headers["retry-after-ms"]) / 1000
     with suppress(ValueError):
         return float(headers["retry-after"])
+    from email.utils import parsedate_to_datetime  # slow to load, and rarely needed
+
     return parsedate_to_datetime(headers["retry-after"]).timestamp() - time.time()

@@ -10,7 +10,6 @@ from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, NoReturn
-from zoneinfo import ZoneInfo
 
 from ..._core import codec as _codec
 from ..._core.config import log
@@ -329,6 +328,8 @@ class Patch:
         if tag == "text":
             return first.encode().decode("unicode_escape")
         if tag == "zoned":
+            from zoneinfo import ZoneInfo  # slow to load, and rarely needed
+
             return datetime.fromisoformat(first).astimezone(ZoneInfo(rest[0]))
         if tag == "pattern":
             return re.compile(self._decode(first), rest[0])
