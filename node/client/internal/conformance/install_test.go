@@ -61,6 +61,18 @@ var installers = map[string]func(t *testing.T, dir string) sdk{
 	},
 }
 
+// TestPythonSourceArchive runs steps with the sdist. TestConformance installs the wheel and a Git repository.
+func TestPythonSourceArchive(t *testing.T) {
+	python, dir := findPython(t), t.TempDir()
+	const build = "import sys; sys.path.insert(0, 'build_backend'); import backend; backend.build_sdist(sys.argv[1])"
+	run(t, "../../python", python, "-B", "-c", build, dir)
+	archives, err := filepath.Glob(filepath.Join(dir, "quorate-*.tar.gz"))
+	must(t, err)
+	installed := installPython(t, dir, python, "sync", archives[0])
+	installed.name = "python"
+	inTurn(nil, repeatedNames)(newFixture(t, startCluster(t), installed))
+}
+
 func findPython(t *testing.T) string {
 	out, err := exec.Command("python3", "-c", "import pip, sys, tomllib; print(sys.executable, end='')").Output()
 	if err != nil {
