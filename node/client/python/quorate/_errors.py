@@ -114,7 +114,7 @@ class StepError(PermanentError):
         """Whether the task's next attempt runs the step again if this error is not caught. Otherwise the task fails."""
         self._deferral: ReleaseError | None = None  # replaces that attempt after a rate limit
         self._outage: Outage | None = None
-        self._began = self._raised = 0  # the start and end of its operation, on the clock of _lineage
+        self._began = self._raised = 0  # the start and end of its operation, on the clock of _introspection/lineage.py
         self._concurrent: list[str] = []  # the operations that were in progress when it was raised
         self._blocked: list[str] = []  # those that enclosed a wait at that time
         self._beaten: list[str] = []  # the operations of the branches that lost a race to it, whenever they began
@@ -179,7 +179,7 @@ class ThrottledError(ReleaseError):
 
 
 class ToolWait(ReleaseError):
-    """Ends the steps like a release, but is reported as a failure; see _tool_waits."""
+    """Ends the steps like a release, but is reported as a failure; see _proxy/tool_waits.py."""
 
 
 class RestartError(Exception):

@@ -10,7 +10,7 @@ from typing import Any
 
 
 def note_end(scope: object, task: asyncio.Task[Any]) -> None:
-    """scope is that of _lineage, and keeps the error for as long as the attempt exists."""
+    """scope is that of lineage.py, and keeps the error for as long as the attempt exists."""
     error = getattr(task, "_exception", None)  # exception() would silence the warning about an error that nothing reads
     frames = traceback.walk_tb(error.__traceback__) if error else ()
     if any(frame.f_globals.get("__name__") == "mcp.client.streamable_http" for frame, _ in frames):

@@ -60,7 +60,7 @@ class Record:
     is_undone: bool = False  # by an undo task of an ancestor
     key: "Key | None" = None
     on_new_state: str = "restart"  # or refuse, ignore or repeat: what its latest retry does if its key has another state
-    is_guarded: bool = False  # see _memory_guard
+    is_guarded: bool = False  # see guard.py
     ignores_state: bool = False  # it goes on with an earlier state than its key has
     values: Json = field(default_factory=dict)  # published
     version: int = 0  # of the values

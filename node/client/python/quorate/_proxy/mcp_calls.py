@@ -2,7 +2,7 @@
 
 The client sends all HTTP requests from a background task, whose context is that of the code that has connected. One
 failed request ends that task and the session, and a broken stream leaves its caller waiting forever. The client has
-no hook for this, so two of its methods are wrapped. For a request through the proxy's transport:
+no hook for this, so _introspection/mcp_client.py wraps two of its methods. For a request through the proxy's transport:
 
 - The transport sees the caller of `send_request`.
 - A failure is raised in that caller, and the session stays open.

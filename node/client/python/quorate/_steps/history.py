@@ -161,7 +161,7 @@ class Names:
         self._ahead = deque(sorted(steps, key=lambda step: (step["state"] == "open", step["seq"])))
         if not prefix:
             history.find_last(steps)
-        self.opaque: dict[tuple[str, str], list[Any]] = {}  # see _identity.opaque_parts; by name and fingerprint
+        self.opaque: dict[tuple[str, str], list[Any]] = {}  # see identity.opaque_parts; by name and fingerprint
 
     def next_saved(self, skip_before: int = 0) -> Json | None:
         """Returns the earliest step of earlier runs that this run has not requested. Open steps come last."""

@@ -42,7 +42,7 @@ class Identity:
     former: str = ""  # the fingerprint in version 0.1, if the call has captured variables
     is_explicit: bool = False  # the option identity or a map's item, which counts under any code
     has_api_key: bool = False  # core omits only an API key, which may rotate
-    word_sums: str = ""  # see _moves
+    word_sums: str = ""  # see moves.py
 
     def fingerprint(self) -> str:
         if not isinstance(self.exact, str):

@@ -67,7 +67,7 @@ class Steps:
         self._displaced: dict[tuple[str, str], Json] = {}  # undos that met another saved one, by name and its fingerprint
         self._waiting_calls: set[str] = set()  # the names, as the handler wrote them, of the calls with an outage_wait
         self.journals: dict[int, Any] = {}  # of the contexts of agent runs, by their id
-        self.question_names: dict[str, str] = {}  # see _agents_questions
+        self.question_names: dict[str, str] = {}  # see _adapters/openai_agents/questions.py
         self.operations = Operations(attempt, self._store, self._runner)
         self._signals = self.operations.signal_waits
         self._check = self.operations.check

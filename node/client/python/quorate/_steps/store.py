@@ -44,7 +44,7 @@ class _Group:
     size: int = 0
     withdrawn: Sequence[str] = ()
     uncaught: Sequence[str] = ()
-    records: Sequence[str] = ()  # see _requests
+    records: Sequence[str] = ()  # see _tasks/requests.py
     saved: Future = field(default_factory=promise)
 
 

@@ -57,7 +57,7 @@ class Endpoint:
     def __init__(self, url: str, dialer: Dialer) -> None:
         self.url, self.parts, self._dialer = url, urlsplit(url), dialer
         self._pool = Pool(self._connect)
-        self.sockets: list[tuple[float, socket.socket]] = []  # idle ones of _direct; any thread may append and pop
+        self.sockets: list[tuple[float, socket.socket]] = []  # idle ones of _tasks/direct.py; any thread may append and pop
 
     def close(self) -> None:
         with suppress(IndexError):

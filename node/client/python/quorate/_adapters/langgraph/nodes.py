@@ -1,4 +1,4 @@
-"""Copies a graph, so that its ToolNodes pass each call to _langgraph_tools. The original stays as it is.
+"""Copies a graph, so that its ToolNodes pass each call to tools.py. The original stays as it is.
 
 The copies override ToolNode._run_one and _arun_one. The public wrap_tool_call does not fit, because with
 handle_tool_errors a node gives every error that passes through a wrapper to the model, even an interrupt.

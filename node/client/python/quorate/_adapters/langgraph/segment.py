@@ -1,4 +1,4 @@
-"""One task whose steps store part of a LangGraph thread. _langgraph_thread describes the layout. It runs on the I/O loop."""
+"""One task whose steps store part of a LangGraph thread. thread.py describes the layout. It runs on the I/O loop."""
 
 import asyncio
 import uuid

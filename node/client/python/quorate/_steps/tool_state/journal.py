@@ -1,4 +1,4 @@
-"""Records which tool has made which change to an agent run's context. _agents_replay describes the records.
+"""Records which tool has made which change to an agent run's context. replay.py describes the records.
 
 Parallel tools share the context, and an unfinished one runs again from its start, so its changes must not be saved with
 a sibling. The journal therefore compares snapshots whenever a tool's coroutine resumes or pauses. A change between those
@@ -73,7 +73,7 @@ class Run:
     journal: "Journal"
     context: object  # the framework's
     scope: Frame | None  # the step around it
-    place: str  # identifies its start in every replay; see _tool_baseline
+    place: str  # identifies its start in every replay; see baseline.py
     is_direct: bool  # the handler itself has started it, outside any step
     has_tool: bool = False
 
@@ -109,7 +109,7 @@ class Journal:
         self._baseline = steps._store.baseline
         self._context = context
         self.packages = packages
-        self.shared: dict[int, object] = {}  # see _agents_shared
+        self.shared: dict[int, object] = {}  # see _introspection/agents_shared.py
         other: Journal | None = next(iter(steps.journals.values()), None)
         self._lock: threading.RLock = other._lock if other else threading.RLock()
         self._replay = Replay(steps._store, self._claim)

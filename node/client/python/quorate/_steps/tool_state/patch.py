@@ -1,4 +1,4 @@
-"""Applies the edits of _agents_snapshot in a replay. It imports no module, and calls no constructor of a plain class."""
+"""Applies the edits of snapshot.py in a replay. It imports no module, and calls no constructor of a plain class."""
 
 import enum
 import functools

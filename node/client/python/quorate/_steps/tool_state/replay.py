@@ -1,4 +1,4 @@
-"""Restores the changes that finished tools have made to an agent run's context. _agents_journal records them.
+"""Restores the changes that finished tools have made to an agent run's context. journal.py records them.
 
 The record of a tool is the step TOOL/!context, which is saved before the tool's outcome and counts only with it:
 

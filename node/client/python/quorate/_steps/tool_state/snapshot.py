@@ -152,7 +152,7 @@ def _is_same(old: object, new: object) -> bool:
 
 class Difference:
     def __init__(self, old: Snapshot, new: Snapshot, start_of: Callable[[object, Any], object]) -> None:
-        """start_of gets an edited object and its key, and returns the member start of the edit; see _tool_baseline."""
+        """start_of gets an edited object and its key, and returns the member start of the edit; see baseline.py."""
         self._start_of = start_of
         self._old = old
         self._new = new
