@@ -22,7 +22,6 @@ var movedPythonModules = map[string]string{
 	"_codec":         "_core.codec",
 	"_completions":   "_worker.completions",
 	"_config":        "_core.config",
-	"_context":       "_worker.context",
 	"_dial":          "_transport.dial",
 	"_direct":        "_tasks.direct",
 	"_events":        "_tasks.events",

@@ -18,7 +18,8 @@ MEMORY = "_memory"  # it may import all layers, as may each folder in ADAPTERS
 ADAPTERS = "_adapters"
 TOP = "the top"  # it may import anything
 TOP_MODULES = ("", "_app", "langgraph", "openai_agents", "testing")
-CORE_MODULES = ("_errors", "_records")  # stored values contain their names, so they cannot move into the folder
+# Stored values contain the names of these modules, so they cannot move into the folders to which they belong.
+PINNED = {"_errors": "_core", "_records": "_core", "_query": "_core", "_context": "_worker"}
 
 
 def read_sources() -> Sources:
@@ -36,8 +37,8 @@ def folder_of(module: str) -> str | None:
     first, _, rest = module.partition(".")[2].partition(".")
     if first == ADAPTERS:
         return f"{ADAPTERS}/{rest.partition('.')[0]}"
-    if first in CORE_MODULES:
-        return "_core"
+    if first in PINNED:
+        return PINNED[first]
     if first in TOP_MODULES:
         return TOP
     return first if first in (*LAYERS, MEMORY) else None

@@ -96,6 +96,7 @@ Outside strict mode
 """
 
 from ._app import App
+from ._context import AsyncContext, Context, Handoff, Reservation
 from ._core.options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
 from ._errors import (
     Cancelled,
@@ -115,13 +116,12 @@ from ._errors import (
     WaitTimeoutError,
 )
 from ._proxy.settings import Proxy, SharedProxy
+from ._query import BulkResult
 from ._records import Event, File, Step, Ticket
 from ._steps.middleware import AttemptInfo, Middleware, StepInfo
 from ._tasks.keyed import KeyHandle, Message
-from ._tasks.query import BulkResult
 from ._tasks.rules import Limit
 from ._tasks.task import Handle, Task
-from ._worker.context import AsyncContext, Context, Handoff, Reservation
 from ._worker.effects import Verdict
 
 __all__ = [

@@ -55,6 +55,7 @@ from ._adapters.openai_agents.model import DurableModel, DurableProvider, user_m
 from ._adapters.openai_agents.session import DurableSession
 from ._adapters.openai_agents.steps import RunSteps
 from ._adapters.openai_agents.tool import ToolCall
+from ._context import AsyncContext, Context
 from ._core.blocking import drive
 from ._core.frames import Frame
 from ._errors import PermanentError
@@ -65,7 +66,6 @@ from ._steps import identity as _identity
 from ._steps.steps import Steps
 from ._steps.tool_state.journal import Journal, Run
 from ._steps.tool_state.option import ToolState
-from ._worker.context import AsyncContext, Context
 
 __all__ = ["run", "run_sync", "run_streamed"]  # noqa: RUF022
 

@@ -1,4 +1,4 @@
-"""The checks of the SDK's layout reject what they should. The tests need no cluster."""
+"""The SDK's layout keeps stored values readable, and its checks reject what they should. The tests need no cluster."""
 
 import sys
 import unittest
@@ -8,12 +8,28 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 import check_imports
 import check_introspection
+import quorate
 
 MODULES = (
     *("__init__", "_app", "_errors", "_core/codec", "_core/config", "_introspection/threads", "_steps/store"),
     *("_steps/tool_state/patch", "_worker/worker", "_memory/cluster", "_adapters/langgraph/calls"),
     "_adapters/openai_agents/tool",
 )
+
+
+class StoredNames(unittest.TestCase):
+    """LangGraph reads a value as None if it cannot import the module that the checkpoint names."""
+
+    def test_results_and_errors_keep_their_modules(self) -> None:
+        errors = [name for name in quorate.__all__ if name.endswith("Error")]
+        for module, names in {
+            "quorate._errors": [*errors, "Cancelled", "Suspended"],
+            "quorate._records": ["Event", "File", "Step", "Ticket"],
+            "quorate._context": ["Handoff", "Reservation"],
+            "quorate._query": ["BulkResult"],
+        }.items():
+            for name in names:
+                self.assertEqual(getattr(quorate, name).__module__, module, name)
 
 
 class Imports(unittest.TestCase):

@@ -82,7 +82,7 @@ class ClusterLockTest(test_steps.Case):
     async def test_reservation_with_more_waiters_than_the_limit(self):
         with (
             mock.patch.multiple("quorate._steps.locks", MAX_WAITERS=1),
-            mock.patch("quorate._worker.context.REQUEUE_SECONDS", 0.5),
+            mock.patch("quorate._context.REQUEUE_SECONDS", 0.5),
         ):
             await self.increments(lambda t: t.reserve(t.capability))
 

@@ -10,7 +10,8 @@ Files:
     blocking    runs a coroutine without an event loop, or a function on a new thread
     host_clock  measures how long the host was suspended
 
-The errors (../_errors.py) and the records Step, File, Event and Ticket (../_records.py) belong to this folder too.
+The errors (../_errors.py), the records Step, File, Event and Ticket (../_records.py) and BulkResult (../_query.py) belong to
+this folder too.
 
 It imports no other folder.
 """

@@ -3,12 +3,12 @@
 import re
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 from urllib.parse import urlencode
 
 from .._core.options import seconds
+from .._query import BulkResult
 from .._transport.link import Link
 
 MAX_PAGE = 1000
@@ -17,22 +17,6 @@ _TIME_FILTERS = ("since", "until", "finished_since", "finished_until")
 
 FilterValue = str | bool | datetime | timedelta | Sequence[str]
 BulkVerb = Literal["cancel", "retry", "dismiss", "purge"]
-
-
-@dataclass(frozen=True)
-class BulkResult:
-    """The totals of a bulk operation."""
-
-    cutoff: str = ""
-    """Pass it to app.bulk to confirm a dry run, or to continue after an interruption."""
-    matched: int = 0
-    done: int = 0
-    skipped: dict[str, dict[str, Any]] = field(default_factory=dict)
-    """By error code: the "count" of the tasks that refused, the first "task_ids", and the first "detail" and "hint"."""
-    children: int = 0
-    """Of the tasks that are not skipped, those that a workflow's step created."""
-    dismissed: int = 0
-    """Of the tasks that are not skipped, those that had been dismissed before."""
 
 
 def _text(value: FilterValue) -> str:

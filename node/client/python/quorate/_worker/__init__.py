@@ -8,7 +8,9 @@ Files:
     abandoned    limits and reports the handlers that ignore their stop signal
     handler      calls a handler, and turns its result or error into an outcome
     effects      the same for exactly_once effects and their verifiers; Verdict
-    context      Context and AsyncContext, a handler's `t`: checkpoints, log, reserve, hand_off and proxy
+
+Context and AsyncContext (../_context.py) belong to this folder too. They are a handler's `t`: checkpoints, log, reserve,
+hand_off and proxy.
 
 It may import _core, _introspection, _transport, _tasks, _proxy and _steps.
 """

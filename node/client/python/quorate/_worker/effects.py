@@ -6,12 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from .._context import AsyncContext
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
 from .._errors import NotDoneError, PermanentError
 from .._tasks.attempt import Attempt
 from .._tasks.task import Task
-from .context import AsyncContext
 from .handler import Handler, Settlement
 
 

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from functools import cached_property
 from typing import Any
 
+from .._context import AsyncContext, Context
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
 from .._core.caller import note_executor
@@ -39,7 +40,6 @@ from .._tasks.attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt, current
 from .._transport.cluster import handler_task
 from .._transport.link import test_cluster
 from .._transport.outages import MAX_RESET_SECONDS
-from .context import AsyncContext, Context
 
 MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
 

@@ -1,4 +1,8 @@
-"""The first argument of a handler."""
+"""The first argument of a handler.
+
+This module must keep its name, which pickles and LangGraph's checkpoints store with each Handoff and Reservation. It
+belongs to _worker.
+"""
 
 import asyncio
 import concurrent.futures
@@ -9,20 +13,20 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from .._core import codec as _codec
-from .._core import round_trip as _round_trip
-from .._core.blocking import drive
-from .._core.caller import origin
-from .._core.frames import Frame, enclosing, expiries
-from .._core.options import Duration, seconds
-from .._errors import PermanentError, QuorateError, ReleaseError, Suspended, UnavailableError
-from .._proxy.settings import Proxy, proxy_of
-from .._steps import checkpoints as _checkpoints
-from .._steps.locks import REQUEUE_SECONDS, Block, inside, locks_of
-from .._steps.methods import AsyncSteps, BlockingSteps
-from .._steps.steps import Steps
-from .._tasks.attempt import HANDED_OFF, Attempt, block, bridge
-from .._transport.cluster import LONG_POLL_SECONDS
+from ._core import codec as _codec
+from ._core import round_trip as _round_trip
+from ._core.blocking import drive
+from ._core.caller import origin
+from ._core.frames import Frame, enclosing, expiries
+from ._core.options import Duration, seconds
+from ._errors import PermanentError, QuorateError, ReleaseError, Suspended, UnavailableError
+from ._proxy.settings import Proxy, proxy_of
+from ._steps import checkpoints as _checkpoints
+from ._steps.locks import REQUEUE_SECONDS, Block, inside, locks_of
+from ._steps.methods import AsyncSteps, BlockingSteps
+from ._steps.steps import Steps
+from ._tasks.attempt import HANDED_OFF, Attempt, block, bridge
+from ._transport.cluster import LONG_POLL_SECONDS
 
 RECEIVER_SECONDS = 10  # how long an offer waits for a receiver to exist
 HANDOFF_LAYER = 4  # its retryable errors mean that there is no receiver
