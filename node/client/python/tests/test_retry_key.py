@@ -3,12 +3,14 @@
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from unittest import mock
 
 import quorate
 
 
 class RetryKey(unittest.TestCase):
     def test_only_a_repetition_has_the_same_key(self) -> None:
+        self.enterContext(mock.patch.dict("os.environ", QUORATE_TLS_CA="", QUORATE_TOKEN=""))  # of the suite's cluster
         keys: list[str] = []
 
         class LosesFirstResponse(BaseHTTPRequestHandler):
