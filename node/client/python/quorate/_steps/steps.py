@@ -1,4 +1,19 @@
-"""The step operations of a handler, for both kinds of runner."""
+"""The step operations of a handler, such as t.step, t.call and t.first, for blocking and async handlers alike.
+
+A task may lose its worker at any time, or be suspended while it waits. Its next run, a replay, starts the handler from
+the top. Each operation therefore saves its outcome in the cluster under a name, and a replay returns the saved outcome
+in place of doing the work again. For example, after a crash, t.step("draft", ask_model) returns the text of the first run.
+
+Invariants:
+
+- An operation returns its outcome as it was saved, so the first run sees the same value as a replay.
+- A saved step has a fingerprint of its arguments. A replay uses it to match calls with the same name, and to notice
+  changed code.
+- Concurrent operations deliver their outcomes in the order in which the cluster saved them; see `_turn`.
+
+A Frame is one operation in progress, and `frame.names.prefix` is empty unless it is nested in another step. After a
+retry or a change of code, the cluster marks saved children as "unreached" until the handler requests them again.
+"""
 
 import asyncio
 import copy
@@ -52,9 +67,10 @@ from .tries import Policy, Tries
 from .uncaught import Uncaught
 
 MAX_CONCURRENCY = 1024
-MAX_LABEL_CHARS = 40  # of the published names in the name of their step
+MAX_LABEL_CHARS = 40  # t.publish names its step after the published fields, cut to this length
 INVALID_VALUE = "invalid_value"
-STARTED_OUTAGE_SECONDS = 1800  # the outage_wait of a child that nothing awaits, and so nothing resumes
+# The default outage_wait of a child from t.start. Its parent does not wait for it, so cannot retry it after an outage.
+STARTED_OUTAGE_SECONDS = 1800
 
 
 class Steps:
@@ -62,11 +78,12 @@ class Steps:
         self._attempt, self._store = attempt, StepStore(attempt)
         self._runner = BlockingRunner(attempt, owner) if blocking else AsyncRunner(attempt, owner, self._store)
         self.is_blocking = blocking
-        self._runs: Counter[str] = Counter()  # of each streamed step
-        self._effects: set[str] = set()  # the steps that call effects, which must not look failed once they have happened
-        self._displaced: dict[tuple[str, str], Json] = {}  # undos that met another saved one, by name and its fingerprint
+        self._runs: Counter[str] = Counter()  # how often each streamed step has run
+        # The steps that call effects. A handler that saw one fail after it has happened might, for example, charge again.
+        self._effects: set[str] = set()
+        self._displaced: dict[tuple[str, str], Json] = {}  # the undos that wait for a free step; see _undo_to_save
         self._waiting_calls: set[str] = set()  # the names, as the handler wrote them, of the calls with an outage_wait
-        self.journals: dict[int, Any] = {}  # of the contexts of agent runs, by their id
+        self.journals: dict[int, Any] = {}  # the journal of each agent run's context, by the id() of that context
         self.question_names: dict[str, str] = {}  # see _adapters/openai_agents/questions.py
         self.operations = Operations(attempt, self._store, self._runner)
         self._signals = self.operations.signal_waits
@@ -97,7 +114,10 @@ class Steps:
         retry_at_once: bool,
         opened: Callable[[str], object] | None,
     ) -> Any:
-        """Like step with default options, for an agent framework's call. opened gets the step's full name."""
+        """Like step with default options, for an agent framework's call.
+
+        The callback `opened` is called with the step's full name. Unless `retry_at_once` is true, the function gets one try.
+        """
         retry = self._retry(name, {})
         with self.operations.open(name, "value", identity) as frame:
             if opened:
@@ -238,7 +258,10 @@ class Steps:
         return wait
 
     def _child_outage_wait(self, name: str, options: CallOptions, is_awaited: bool = True) -> Json:
-        """Returns the field for the requests of a call's children. A detached child outlasts an outage by itself."""
+        """Returns the request field that lets a call's children retry through an outage before they fail.
+
+        A child with detached=True gets none. It is independent of its parent, so it waits as any submitted task does.
+        """
         with self._arguments(name):
             wait = self._outage_wait(name, options) or 0
         if not is_awaited and "outage_wait" not in options:
@@ -256,15 +279,18 @@ class Steps:
         undo = [] if undo_task is None else await self._own_undo(name, undo_task, input)
         with self.operations.open(name, "child", child["fingerprint"]) as frame:
             await self._open_children(frame, task, [child], undo)
-            if not wait:  # whether it has failed by now differs between runs
+            if not wait:  # returns the ID even if the child has failed by now, since another run might not see that yet
                 while (step := self._store.known[frame.name])["state"] == "open" and not step.get("task_id"):
-                    await self.operations.save(self.operations.request(frame, **child))  # the node waits for the child's shard
+                    await self.operations.save(self.operations.request(frame, **child))  # blocks until the child has an ID
                 return step.get("task_id", "")
             await self._finished(frame)
             return self._value(frame.name, task._result_type())
 
     async def _own_undo(self, name: str, task: Task[Any, Any], input: object) -> list[Json]:
-        """Claims the step of a call's undo option. Returns its request unless it is saved."""
+        """Names the step for a call's undo option. Returns the request that saves it, unless an earlier run has done so.
+
+        The caller saves it together with the child, so that no child exists without its undo.
+        """
         parent, branch = self.operations.parent(), racing.get()
         if branch and (parent is None or parent.branch is not branch):
             raise self._store.fatal(f"the call {name!r} in t.first cannot have the undo option; call t.undo before t.first")
@@ -283,7 +309,7 @@ class Steps:
     @contextmanager
     def _open_undo(self, name: str, task: Task[Any, Any], input: object) -> Iterator[tuple[Frame, Json]]:
         child = self._child(name, task, input, {})
-        child["task"].pop("deadline", None)  # it would count from now
+        child["task"].pop("deadline", None)  # it would count from now, although the undo may run much later
         if self._attempt.is_effect:
             raise self._store.fatal(f"invalid_step: an effect cannot declare the undo of {name!r}; declare it in its caller")
         with self.operations.open(self.operations.valid(name) + UNDO, "undo", child["fingerprint"]) as frame:
@@ -300,7 +326,12 @@ class Steps:
         return [self.operations.request(frame, undo=True, task=child["task"], fingerprint=child["fingerprint"])]
 
     def _undo_to_save(self, frame: Frame, child: Json) -> Json:
-        """The cluster keeps a saved undo of the handler. If another has taken this one's step, that other is still unsaved."""
+        """Returns the undo to save under this frame's name, so that a replay in another order loses none.
+
+        Undos with the same name get steps by position, and the cluster does not replace one that is saved. For example,
+        the first run saves undo A in step 1. A replay declares B and then A. B finds A in step 1, so it is kept in
+        _displaced under A's fingerprint. When A arrives at step 2, it is saved already, so B is saved there instead.
+        """
         with self._store.lock:
             kept = self._store.known.get(frame.name)
             if frame.names.prefix or (kept and kept.get("fingerprint") == frame.fingerprint):
@@ -408,13 +439,15 @@ class Steps:
                 await self.operations.save(*undo)
             return
         if self._attempt.uncaught and not frame.names.prefix:
+            # The handler has failed, but one of its branches is still running. That branch must start no child.
             await self.operations.defer(ReleaseError("the handler has ended"))
         await self._put_limit(task)
         await self.operations.save(*undo, *new)
         with self._store.lock:
             for request in new:
                 step = self._store.known[request["name"]]
-                if step.get("unreached"):  # a follower's response may still hide the fingerprint
+                # An unreached step has no fingerprint, and a Raft follower that lags may still return it as unreached.
+                if step.get("unreached"):
                     step = before[request["name"]]
                 if step.get("fingerprint", "") not in ("", request["fingerprint"]):
                     frame.names.note_accepted(frame.written, step["name"], step["fingerprint"], request["fingerprint"])
@@ -504,7 +537,9 @@ class Steps:
             await self._turn(frame)
 
     async def send(self, send: Send[Any]) -> str:
-        """Saves an idempotency key before it sends. One derived from the step's name would repeat after continue_with.
+        """Saves a random idempotency key before it sends, so that a crash does not send the message twice.
+
+        A key that was derived from the step's name would not do, because the names repeat after continue_with.
 
         The name includes the address, so that messages to different keys can be sent concurrently.
         """
@@ -527,7 +562,10 @@ class Steps:
             return str(self._value(frame.name, str))
 
     async def _post(self, send: Send[Any], idempotency_key: str) -> Json:
-        """Only a rejection is a failure. A full mailbox releases the task, because its reader may need the slot."""
+        """Sends a message, and returns the fields of its step. Only a final rejection fails the step.
+
+        If the mailbox is full, the task is released to wait. The task that empties the mailbox may need this worker's slot.
+        """
         while True:
             try:
                 return {"value": await self.operations.join(self._store.background(send.post(idempotency_key)))}
@@ -555,8 +593,12 @@ class Steps:
             return self._value(frame.name, hint or Any)
 
     def _is_reworded(self, frame: Frame, kept: Json, question: Json) -> bool:
-        """Returns whether the cluster must decide if this is the saved question. Ends the attempt if it cannot be."""
-        saved = kept.get("question") or question  # an erased task has none
+        """Returns whether the question's text differs from the saved one, so that it must be sent to the cluster again.
+
+        The cluster decides whether the saved answer still applies. If the question has another identity or addressee, or
+        the cluster is too old to decide, this ends the attempt with step_differs.
+        """
+        saved = kept.get("question") or question  # erasing a task's data removes the saved text
         if frame.fingerprint and kept.get("fingerprint", "").startswith(_identity.TAG):
             if kept["fingerprint"] == frame.fingerprint and saved.get("to") == question.get("to"):
                 return False
@@ -578,7 +620,8 @@ class Steps:
         with self.operations.open(name, "first") as frame, ExitStack() as stack:
             saved = self._value(frame.name, str) if await self._kept(frame.name, "value") else ""
             branches = [Branch(label, saved, frame.branch, self.is_blocking) for label in contenders]
-            starting = self._store.track_write(promise())  # an earlier branch's wait must not suspend the task yet
+            # A task is not suspended while a write is pending. This placeholder keeps it running until all branches have begun.
+            starting = self._store.track_write(promise())
             try:
                 for branch in branches:  # in order, and the losers too, so that every run uses the same names
                     branch.outcome, branch.cancel = self._runner.spawn(run(branch))
@@ -603,7 +646,11 @@ class Steps:
             return winner.label, winner.outcome.result()
 
     def _note_losers(self, failure: BaseException, race: Frame, losers: list[Branch]) -> None:
-        """A branch may start after the winner has failed. The cluster must not take it for a reaction to that failure."""
+        """Marks a race and its losing branches as concurrent with the winner's failure.
+
+        A retry runs a failed step again only if the handler has not reacted to the failure. The cluster takes a step that
+        began later, such as a refund, for a reaction. A losing branch may also begin later, but is none.
+        """
         with self._store.lock:
             for error in Uncaught(failure).errors:
                 error._blocked.append(race.name)
@@ -627,7 +674,8 @@ class Steps:
                 self._leave(branch)
                 withdrawn += waits
         request = self.operations.request(frame, value=winner.frames[0].name)
-        if self._store.known.get(request["value"], {}).get("retryable"):  # the race is not a step that began after the failure
+        # If the winner has failed, the race's duration shows that the race began first, and so is no reaction; see _note_losers.
+        if self._store.known.get(request["value"], {}).get("retryable"):
             request["took_seconds"] = time.monotonic() - began
         await self.operations.save(request, withdrawn=withdrawn)
         with self._store.lock:
@@ -635,7 +683,11 @@ class Steps:
         return winner.frames[0].name
 
     async def _oldest_message(self, branches: list[Branch]) -> Branch:
-        """Branches open their waits separately. One request for all of them sees the key's mailbox at a single moment."""
+        """Returns the branch that has received the oldest message of a keyed workflow's mailbox.
+
+        The branches opened their waits separately, so a later branch may have got a newer message first. One request for
+        all waits sees the mailbox at a single moment.
+        """
         waits = [self.operations.request(b.frames[0], signal=True, **b.signal_due) for b in branches if b.signal_due is not None]
         if len(waits) > 1:
             await self.operations.save(*waits)
@@ -697,6 +749,7 @@ class Steps:
         await self._turn(frame)
 
     async def _turn(self, frame: Frame) -> None:
+        """Waits until the outcomes that were saved earlier are delivered, so that a race has the same winner in every run."""
         with self._store.lock:
             granted = self._store.order.request(frame)
         if granted:
@@ -723,9 +776,11 @@ class Steps:
         return error
 
     def _may_reject(self, step: Json) -> bool:
-        """A signal or answer that does not fit is a StepError, or any sender could fail the task.
+        """Returns whether a value of the wrong type becomes a StepError, which the handler can catch.
 
-        In strict mode it is not if an earlier run has accepted it, because this run would take another branch.
+        That is so for a signal or an answer, because otherwise any sender could fail the task. Strict mode makes one
+        exception. If later steps are saved, an earlier run has accepted the value, and rejecting it now would take
+        another path through the handler.
         """
         if step["kind"] not in ("signal", "question"):
             return False

@@ -1,4 +1,4 @@
-"""Renews all of a worker's leases in one request, which also reports starts and detects cancellations.
+"""Renews a worker's leases, normally all in one request, which also reports starts and detects cancellations.
 
 A lease is either waiting for its due time or in one round. A round tries node after node until each of its leases is
 renewed or lost. Rounds overlap, so the leases of a shard without a leader do not delay the others.
@@ -14,12 +14,17 @@ from .._tasks.attempt import LEASE_LOST, Attempt
 from .._transport.cluster import Cluster, Node
 from .._transport.pacing import Background, wait_for_node
 
-RENEW_SECONDS = 1.0  # at most between renewals
+RENEW_SECONDS = 1.0  # the longest time between two renewals of a lease
+# If a node is silent for a twelfth of the shortest lease, within these bounds, the next node is asked as well.
 MIN_HEDGE_SECONDS = 0.05
-MAX_HEDGE_SECONDS = 0.5  # of silence, before the next node is tried too
-SHORT_LEASE_SECONDS = 3  # a shorter lease may expire during the second for which a batch waits for its slowest shard
-RECHECK_SECONDS = 60  # until a node that has refused a batch gets another one
-SINGLES_AT_ONCE = 16  # so that single renewals share connections, unless they take longer than SINGLES_SECONDS
+MAX_HEDGE_SECONDS = 0.5
+# A node holds its response to a batch for up to 1 s if one shard is slow. A shorter lease than this could expire
+# meanwhile, so a retry renews it in a request of its own.
+SHORT_LEASE_SECONDS = 3
+RECHECK_SECONDS = 60  # how long a node that has refused a batch gets only single renewals
+# Single renewals are sent in groups, so that they reuse connections. The next group starts when the previous one has
+# its responses, or after SINGLES_SECONDS.
+SINGLES_AT_ONCE = 16
 SINGLES_SECONDS = 0.02
 
 
@@ -63,7 +68,11 @@ class Renewals:
         self._background = Background()
 
     def keep(self, attempt: Attempt) -> Lease:
-        """Renews the lease until it is lost or dropped. A short task needs no start report, but an effect waits for it."""
+        """Renews the lease until it is lost or dropped.
+
+        The first request reports the start. It is sent at once if the handler waits for its acknowledgement, as an effect
+        does. Otherwise it is delayed by a tenth of the interval, so that a task that ends sooner sends none.
+        """
         lease = Lease(attempt)
         attempt.renew_now = lambda: self._renew_now(lease)
         self._schedule(lease, time.monotonic() + (0 if attempt.needs_confirmation else lease.interval / 10))
@@ -98,7 +107,7 @@ class Renewals:
             self._timer = asyncio.get_running_loop().call_later(due - time.monotonic(), self._begin_round)
 
     def _begin_round(self) -> None:
-        """A due renewal takes all other renewals along, and any round takes the starts that are half due."""
+        """To save requests, renews all leases when one is due, and adds the start reports that are half way to their due time."""
         now = max(time.monotonic(), self._timer_due)
         renews = any(due <= now and lease.started.done() for lease, due in self._due.items())
         leases = [
@@ -125,6 +134,11 @@ class Renewals:
                 node = self._cluster.after(node)
 
     async def _wait(self, round: _Round) -> None:
+        """Waits until the round has finished, or it is time to ask the next node as well.
+
+        That time is `hedge`, and longer if this process is short of CPU time. The extension may use a third of the time
+        that the leases have left, so that other nodes can still be asked before they expire.
+        """
         now = time.monotonic()
         hedge = min(max(min(lease.seconds for lease in round.pending) / 12, MIN_HEDGE_SECONDS), MAX_HEDGE_SECONDS)
         left = min(lease.attempt.usable_until() for lease in round.pending) - now
@@ -143,7 +157,7 @@ class Renewals:
         await asyncio.gather(self._ask_for_all(node, round, list(round.pending - short)), self._ask_singly(node, round, [*short]))
 
     async def _ask_for_all(self, node: Node, round: _Round, leases: list[Lease]) -> None:
-        offsets = read_offsets()
+        offsets = read_offsets()  # lets the attempt notice if the host is suspended after this request
         sent = time.monotonic()
         if len(leases) < 2 or sent < self._refused_at.get(node, -math.inf) + RECHECK_SECONDS:
             await self._ask_singly(node, round, leases)
@@ -158,7 +172,9 @@ class Renewals:
             if error.retry == "no":  # as from an older node
                 self._refused_at[node] = sent
                 await self._ask_singly(node, round, leases)
-            elif error.code == "unexpected_answer":  # if one renewal succeeds, the proxy may pass only known routes
+            elif error.code == "unexpected_answer":
+                # Something other than a node has answered, such as a reverse proxy that does not pass the batch route.
+                # If a single renewal gets a node's answer, the other leases are renewed singly too.
                 await self._ask_for_one(node, round, leases[0])
                 if leases[0].round is not round:
                     await self._ask_singly(node, round, leases[1:])
@@ -203,6 +219,7 @@ class Renewals:
 
     def _reject(self, round: _Round, lease: Lease, error: QuorateError) -> None:
         is_final = error.retry == "no" and error.status < 500 and error.code != "unexpected_answer"
+        # During a handoff, the rejection may mean that the receiver has accepted, which the handoff itself reports.
         if is_final and lease.round is round and not lease.attempt.offering:
             state = error.args[0].get("state")
             has_ended = state in ("cancelled", "timed_out", "rolling_back")
