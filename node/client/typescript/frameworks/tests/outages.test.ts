@@ -13,7 +13,7 @@ import { durableRunner } from "quorate/openai-agents";
 import { runTask } from "quorate/testing";
 import { afterAll, describe, expect, test } from "vitest";
 import { serveTable, table } from "../../quorate/test/outage-table.mjs";
-import { faultOf } from "../node_modules/quorate/dist/outage.js";
+import { faultOf } from "../node_modules/quorate/dist/transport/outage.js";
 import { eventually, example, perform, quiet, unique } from "./helpers.ts";
 import { mock, type Reply } from "./mock.ts";
 

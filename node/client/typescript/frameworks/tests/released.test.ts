@@ -23,11 +23,11 @@ function compile(commit: string): string {
   return `${dir}/src`;
 }
 
-async function load(dir: string) {
-  return Object.assign({}, ...await Promise.all(["index", "frameworks/ai", "frameworks/openai-agents"].map((name) => import(`${dir}/${name}.js`))));
+async function load(dir: string, adapters = "frameworks/") {
+  return Object.assign({}, ...await Promise.all(["index", `${adapters}ai`, `${adapters}openai-agents`].map((name) => import(`${dir}/${name}.js`))));
 }
 
-const current = await load(resolve("node_modules/quorate/dist"));
+const current = await load(resolve("node_modules/quorate/dist"), "");
 const sdks = { b5ab321a: await load(compile("b5ab321a")), "7b2c5663": await load(compile("7b2c5663")), fe046e8f: await load(compile("fe046e8f")), current };
 
 class LazyStore {

@@ -1,20 +1,20 @@
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
-import type { Extensions } from "./attempt.js";
-import { Cluster } from "./cluster.js";
-import { codeDigest } from "./code.js";
-import { resolve } from "./config.js";
-import { current } from "./current.js";
-import { namedHandle } from "./handle.js";
-import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./handlers.js";
-import { checkedMiddleware } from "./middleware.js";
-import { milliseconds, requireKnown, typeName } from "./options.js";
-import { sharedProxyOf } from "./proxy-fetch.js";
-import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./query-types.js";
-import { Query } from "./query.js";
-import { Declaration, splitCapability } from "./task.js";
-import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./types.js";
-import { maxHeld, Worker } from "./worker.js";
+import type { Extensions } from "./tasks/attempt.js";
+import { Cluster } from "./transport/cluster.js";
+import { codeDigest } from "./introspection/code-digest.js";
+import { resolve } from "./core/config.js";
+import { current } from "./core/current.js";
+import { namedHandle } from "./tasks/handle.js";
+import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./worker/handlers.js";
+import { checkedMiddleware } from "./steps/middleware.js";
+import { milliseconds, requireKnown, typeName } from "./core/options.js";
+import { sharedProxyOf } from "./proxy/fetch.js";
+import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./core/query-types.js";
+import { Query } from "./tasks/query.js";
+import { Declaration, splitCapability } from "./tasks/task.js";
+import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./core/types.js";
+import { maxHeld, Worker } from "./worker/worker.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
 

@@ -82,9 +82,9 @@
 // `quorate cluster ca` and name that file in `NODE_EXTRA_CA_CERTS`.
 
 export { App, currentContext } from "./app.js";
-export * from "./errors.js";
-export type * from "./keyed-types.js";
-export type * from "./middleware-types.js";
-export type * from "./query-types.js";
-export type * from "./step-types.js";
-export type * from "./types.js";
+export * from "./core/errors.js";
+export type * from "./core/keyed-types.js";
+export type * from "./core/middleware-types.js";
+export type * from "./core/query-types.js";
+export type * from "./core/step-types.js";
+export type * from "./core/types.js";

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Cluster } from "../dist/cluster.js";
-import { resolve } from "../dist/config.js";
-import { ConnectError, Trust } from "../dist/tls.js";
+import { Cluster } from "../dist/transport/cluster.js";
+import { resolve } from "../dist/core/config.js";
+import { ConnectError, Trust } from "../dist/transport/tls.js";
 
 test("only a refusal at the default address names quorate dev", async (t) => {
   const home = import.meta.dirname; // has no saved login

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
 import { App } from "../dist/index.js";
-import { MemoryCluster } from "../dist/memory.js";
+import { MemoryCluster } from "../dist/memory/cluster.js";
 import { runTask } from "../dist/testing.js";
 
 /** Runs a handler, which gets a function that starts a process. Returns the indexes of those that nothing has stopped. */

@@ -6,7 +6,7 @@ import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { NotDoneError, PermanentError, ReleaseError, TaskFailedError } from "../dist/index.js";
-import { faultOf } from "../dist/outage.js";
+import { faultOf } from "../dist/transport/outage.js";
 import { serveTable, table } from "./outage-table.mjs";
 
 const clients = {

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
-import { cleanupMs } from "../dist/cleanup.js";
+import { cleanupMs } from "../dist/worker/cleanup.js";
 import { App, NotDoneError, PermanentError } from "../dist/index.js";
-import { MemoryCluster } from "../dist/memory.js";
-import { hookEndMs } from "../dist/middleware.js";
+import { MemoryCluster } from "../dist/memory/cluster.js";
+import { hookEndMs } from "../dist/steps/middleware.js";
 import { runTask } from "../dist/testing.js";
 import { failing, http } from "./outage-programs.mjs";
 

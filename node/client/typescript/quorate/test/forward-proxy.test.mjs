@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Dialer } from "../dist/dial.js";
-import { proxyFor, withoutBrackets } from "../dist/forward-proxy.js";
+import { Dialer } from "../dist/transport/dial.js";
+import { proxyFor, withoutBrackets } from "../dist/transport/forward-proxy.js";
 
 const table = JSON.parse(readFileSync(new URL("../../../internal/netdial/testdata/variables.json", import.meta.url), "utf8"));
 

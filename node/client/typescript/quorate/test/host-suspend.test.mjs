@@ -3,15 +3,15 @@
 import assert from "node:assert/strict";
 import os from "node:os";
 import { test } from "node:test";
-import { Attempt } from "../dist/attempt.js";
-import { Cluster } from "../dist/cluster.js";
-import { contextOf } from "../dist/context.js";
-import { CancelledError, QuorateError } from "../dist/errors.js";
-import { Frame } from "../dist/frame.js";
-import { taskPerformer } from "../dist/handlers.js";
-import { failure } from "../dist/outcome.js";
-import { Renewer } from "../dist/renewer.js";
-import { Scope } from "../dist/timers.js";
+import { Attempt } from "../dist/tasks/attempt.js";
+import { Cluster } from "../dist/transport/cluster.js";
+import { contextOf } from "../dist/worker/context.js";
+import { CancelledError, QuorateError } from "../dist/core/errors.js";
+import { Frame } from "../dist/steps/frame.js";
+import { taskPerformer } from "../dist/worker/handlers.js";
+import { failure } from "../dist/tasks/outcome.js";
+import { Renewer } from "../dist/worker/renewer.js";
+import { Scope } from "../dist/core/timers.js";
 
 const leaseMs = 3600_000;
 const longMs = 2 * leaseMs;

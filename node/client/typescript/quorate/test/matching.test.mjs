@@ -2,12 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { PermanentError } from "../dist/errors.js";
-import { History } from "../dist/history.js";
-import { fingerprintOf } from "../dist/identity.js";
-import { Names } from "../dist/names.js";
-import { deferral } from "../dist/proxy.js";
-import { outcomeOf } from "../dist/steps.js";
+import { PermanentError } from "../dist/core/errors.js";
+import { History } from "../dist/steps/history.js";
+import { fingerprintOf } from "../dist/steps/identity.js";
+import { Names } from "../dist/steps/names.js";
+import { deferral } from "../dist/proxy/deferral.js";
+import { outcomeOf } from "../dist/steps/steps.js";
 
 function replay(saved, marked) {
   const history = new History();

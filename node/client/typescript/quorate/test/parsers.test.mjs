@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { EventParser } from "../dist/events.js";
-import { encode } from "../dist/options.js";
-import { limitFields, limitKey, parseRate } from "../dist/limits.js";
+import { EventParser } from "../dist/tasks/events.js";
+import { encode } from "../dist/core/options.js";
+import { limitFields, limitKey, parseRate } from "../dist/tasks/limits.js";
 
 /** Returns a function that yields integers below its argument. */
 function random(seed) {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { test } from "node:test";
-import { splitValue } from "../dist/private-values.js";
+import { splitValue } from "../dist/steps/private-values.js";
 
 const join = (parts) => JSON.parse(Buffer.concat(parts.map(({ bytes }) => bytes)).toString());
 

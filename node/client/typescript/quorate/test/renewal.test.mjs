@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Attempt, reasons } from "../dist/attempt.js";
-import { Cluster } from "../dist/cluster.js";
-import { QuorateError } from "../dist/errors.js";
-import { Renewer } from "../dist/renewer.js";
-import { pause, Scope } from "../dist/timers.js";
+import { Attempt, reasons } from "../dist/tasks/attempt.js";
+import { Cluster } from "../dist/transport/cluster.js";
+import { QuorateError } from "../dist/core/errors.js";
+import { Renewer } from "../dist/worker/renewer.js";
+import { pause, Scope } from "../dist/core/timers.js";
 
 const batchPath = "/v1/leases/renew";
 const never = new Promise(() => {});

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decode, parseJSON } from "../dist/decode.js";
+import { decode, parseJSON } from "../dist/core/decode.js";
 import { App } from "../dist/index.js";
 import { runTask } from "../dist/testing.js";
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App } from "../dist/index.js";
-import { MemoryCluster } from "../dist/memory.js";
+import { MemoryCluster } from "../dist/memory/cluster.js";
 import { runTask } from "../dist/testing.js";
 import { http } from "./outage-programs.mjs";
 

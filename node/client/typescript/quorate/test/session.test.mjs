@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
-import { Session } from "../dist/session.js";
+import { Session } from "../dist/worker/session.js";
 
 test("a session that receives events turns TCP keepalive off", async () => {
   const ended = new AbortController();

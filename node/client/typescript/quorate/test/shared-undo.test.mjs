@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, PermanentError } from "../dist/index.js";
-import { MemoryCluster } from "../dist/memory.js";
+import { MemoryCluster } from "../dist/memory/cluster.js";
 import { runTask } from "../dist/testing.js";
 
 test("the test runner undoes an effect that two children share once", async () => {

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as timer } from "node:timers/promises";
 import { App } from "../dist/index.js";
-import { MemoryCluster } from "../dist/memory.js";
-import { isLabel } from "../dist/races.js";
+import { MemoryCluster } from "../dist/memory/cluster.js";
+import { isLabel } from "../dist/introspection/races.js";
 import { runTask } from "../dist/testing.js";
 
 function run(handler, options, declared) {

@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { maxFieldChars } from "../dist/error-text.js";
+import { maxFieldChars } from "../dist/core/error-text.js";
 import { App } from "../dist/index.js";
-import { clearUnsuccessful, maxStateReads } from "../dist/submission.js";
+import { clearUnsuccessful, maxStateReads } from "../dist/tasks/submission.js";
 import { runTask } from "../dist/testing.js";
 import { failing } from "./outage-programs.mjs";
 

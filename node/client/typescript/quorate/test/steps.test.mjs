@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { after, before, describe, test } from "node:test";
-import { Cluster } from "../dist/cluster.js";
+import { Cluster } from "../dist/transport/cluster.js";
 import { App, currentContext, StepError } from "../dist/index.js";
 import { binary, startCluster } from "./cluster.mjs";
 

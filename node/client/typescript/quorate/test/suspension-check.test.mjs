@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runTask } from "../dist/testing.js";
 import { App } from "../dist/index.js";
-import { checkToolResult } from "../dist/tool-waits.js";
+import { checkToolResult } from "../dist/proxy/tool-waits.js";
 
 /** Like an MCP client's call that needs approval: it stays pending until the client rejects it. */
 function callTool(rejection) {

@@ -5,7 +5,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { reloadToken, resolve } from "../dist/config.js";
+import { reloadToken, resolve } from "../dist/core/config.js";
 
 const skip = process.platform === "darwin" && "macOS ignores XDG_CONFIG_HOME";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Cluster } from "../dist/cluster.js";
-import { QuorateError } from "../dist/errors.js";
+import { Cluster } from "../dist/transport/cluster.js";
+import { QuorateError } from "../dist/core/errors.js";
 
 const upgrading = { code: "upgrade_not_finished", status: 503, retry: "later" };
 const noLeader = { code: "no_leader", status: 503, retry: "later" };

@@ -1,0 +1,95 @@
+// Makes LangChain tools durable steps. `ToolNode` would hand an outage to the model, and it checkpoints parallel tools only together.
+
+import { MemorySaver } from "@langchain/langgraph-checkpoint";
+import { type Frame, frameOf } from "../../steps/frame.js";
+import { requireKnown } from "../../core/options.js";
+import { callingRoot } from "../common/calls.js";
+import { declareState, type ToolStateOption } from "../../steps/tool-state/named.js";
+import { graphPackage, privateMember, warnIfUntested } from "../../introspection/private-members.js";
+import { digest, kept, save } from "../../steps/saved-calls.js";
+import { callTool, endAttempt, endsRun } from "../common/tool-calls.js";
+
+interface Tool {
+  name: string;
+  invoke(input: never, config?: never): Promise<unknown>;
+}
+
+interface Config {
+  signal?: AbortSignal;
+  metadata?: { langgraph_step?: number };
+  configurable?: { checkpoint_ns?: string; __pregel_scratchpad?: { interruptCounter: number } };
+}
+
+/** LangGraph gives a node's answers to its `interrupt` calls by position. A tool must keep its positions when it is tried
+ * again, and when a replay skips it, or else another tool of the node would get its answers. */
+class InterruptPositions {
+  private readonly taken: number[] = [];
+
+  constructor(private readonly frame: Frame, private readonly callId: string, private readonly config?: Config) {
+    const isInGraph = config?.metadata?.langgraph_step !== undefined && config.configurable?.checkpoint_ns !== undefined;
+    if (isInGraph) privateMember(graphPackage, privateMember(graphPackage, config.configurable ?? {}, "__pregel_scratchpad"), "interruptCounter");
+  }
+
+  configForTry(): Config | undefined {
+    const shared = this.config?.configurable?.__pregel_scratchpad;
+    if (!shared) return this.config;
+    let last = -1;
+    const scratchpad = new Proxy(shared, {
+      get: (_, key) => (key === "interruptCounter" ? this.taken[last] ?? -1 : Reflect.get(shared, key)),
+      set: (_, key, value) => {
+        if (key !== "interruptCounter") return Reflect.set(shared, key, value);
+        for (last++; this.taken.length <= last;) {
+          const owner = kept(this.frame, this.nameOf(++shared.interruptCounter));
+          if (!owner || Object(owner).result === this.callId) this.taken.push(shared.interruptCounter);
+        }
+        return true;
+      },
+    });
+    return { ...this.config, configurable: { ...this.config?.configurable, __pregel_scratchpad: scratchpad } };
+  }
+
+  async save(): Promise<void> {
+    for (const name of this.taken.map((position) => this.nameOf(position))) {
+      if (!kept(this.frame, name)) await save(this.frame, name, { result: this.callId }, undefined);
+    }
+  }
+
+  private nameOf(position: number): string {
+    return `${this.frame.prefix}!interrupt:${digest(`${this.config?.configurable?.checkpoint_ns} ${position}`)}`;
+  }
+}
+
+/** Returns copies of the tools. In a handler, each call by a model is the step `tool/CALL_ID@GRAPH_STEP`, and waits out an outage.
+ * A PermanentError fails the task. Elsewhere, the copies behave like the originals.
+ * If tools change the handler's data, call this in the handler, as in `durableTools(tools, { toolState: { cart } })`. */
+export function durableTools<T extends Tool>(tools: readonly T[], options: ToolStateOption = {}): T[] {
+  requireKnown(options, ["toolState"]);
+  const toolState = declareState(options.toolState);
+  return tools.map((tool) => Object.assign(Object.create(Object.getPrototypeOf(tool)), tool, { invoke: (input: unknown, config?: Config) => invoke(tool, toolState, input, config) }));
+}
+
+async function invoke(tool: Tool, toolState: object | undefined, input: unknown, config?: Config): Promise<unknown> {
+  const run = (options = config): Promise<unknown> => Reflect.apply(tool.invoke, tool, [input, options]);
+  const root = callingRoot();
+  const { type, id, args } = Object(input);
+  if (!root || type !== "tool_call" || !id) return run();
+  const { Command, isCommand, isGraphBubbleUp } = await import("@langchain/langgraph"); // the checkpointer alone does not need this package
+  const { serde } = new MemorySaver();
+  const call = {
+    id: `${id}@${config?.metadata?.langgraph_step ?? 0}`, // a checkpoint skips earlier calls, and a provider may repeat an ID
+    input: args, tool: { name: tool.name, toolState }, signal: config?.signal, caught: true, pauses: isGraphBubbleUp,
+  };
+  warnIfUntested(root, graphPackage);
+  try {
+    const positions = new InterruptPositions(frameOf(root), id, config);
+    const [format, bytes] = await callTool(root, call, async () => {
+      const output = await run(positions.configForTry()).finally(() => positions.save());
+      return serde.dumpsTyped(isCommand(output) ? { command: { ...output } } : { output });
+    }) as [string, Uint8Array];
+    const { command, output } = await serde.loadsTyped(format, bytes);
+    return command ? new Command(command) : output;
+  } catch (error) {
+    if (endsRun(error)) return endAttempt(root, error);
+    throw error;
+  }
+}

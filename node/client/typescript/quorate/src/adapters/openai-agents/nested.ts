@@ -1,0 +1,93 @@
+// Applies the rules for a tool's errors inside an agent that was made a tool without `durableAgent`.
+//
+// Such an agent is one step, and released programs depend on the names inside it. Its tools therefore run in that step's
+// frame, and wait in the process. A tool's result is saved as `!tool:HASH` unless the frame has started a step meanwhile,
+// because skipping such a tool would change the numbers of repeated names.
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { Agent, type Tool } from "@openai/agents";
+import type { Frame } from "../../steps/frame.js";
+import { maxBackoffMs } from "../../steps/outage-waits.js";
+import { pause } from "../../core/timers.js";
+import { adapterTries } from "../common/calls.js";
+import { agentsPackage, privateMember } from "../../introspection/private-members.js";
+import { stateOf } from "../../steps/tool-state/restore.js";
+import { digest, kept, save } from "../../steps/saved-calls.js";
+import { type ToolCall, warnOfOutage } from "../common/tool-calls.js";
+import type { Change } from "../../steps/tool-state/timeline.js";
+import type { ToolState } from "../../steps/tool-state/recorder.js";
+
+const wrapping = new AsyncLocalStorage<(tool: Tool) => Tool>();
+/** The names of the calls so far, because a provider may repeat an ID. */
+const claimed = new WeakMap<Frame, Set<string>>();
+let isInstalled = false;
+
+/** Wraps the tools of the agents that `run` starts. `asTool` gives no access to its agent, so this extends the class. */
+export function withNestedTools<T>(wrap: (tool: Tool) => Tool, run: () => T): T {
+  if (!isInstalled) {
+    const getAllTools = privateMember(agentsPackage, Agent.prototype, "getAllTools");
+    isInstalled = true;
+    Agent.prototype.getAllTools = function (...args) {
+      const wrapper = wrapping.getStore();
+      const tools = getAllTools.apply(this, args);
+      return wrapper ? tools.then((list) => list.map(wrapper)) : tools;
+    };
+  }
+  return wrapping.run(wrap, run);
+}
+
+function claim(frame: Frame, call: ToolCall): string {
+  const names = claimed.get(frame) ?? new Set();
+  for (let n = 0; ; n++) {
+    const name = `${frame.prefix}!tool:${digest(JSON.stringify([call.id, call.tool.name, call.input, n]))}`;
+    if (names.has(name)) continue;
+    claimed.set(frame, names.add(name));
+    return name;
+  }
+}
+
+export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Promise<unknown>): Promise<unknown> {
+  const name = claim(frame, call);
+  const state = stateOf(frame, call.tool);
+  const earlier = kept(frame, name);
+  if (earlier && "result" in earlier) {
+    const { output, changes } = earlier.result as { output: unknown; changes: Change[] };
+    if (changes.length > 0) state.replay(changes)();
+    return output;
+  }
+  const { stepCount } = frame;
+  await state.takeTurn();
+  const output = await runThroughOutage(frame, call, state, run).finally(() => state.endTurn());
+  await frame.journal.ready(); // a stop is not the tool's result
+  // The changes are part of the value, because the finished agent's step restores them itself.
+  if (!earlier && frame.stepCount === stepCount) await save(frame, name, { result: { output, changes: state.changes } }, undefined, 0, state.changes.length > 0);
+  return output;
+}
+
+async function runThroughOutage(frame: Frame, call: ToolCall, state: ToolState, run: () => Promise<unknown>): Promise<unknown> {
+  const { attempt, journal, outageWaitMs = 0 } = frame;
+  const step = frame.prefix.slice(0, -1);
+  for (let waitedMs = 0; ;) {
+    const started = performance.now();
+    try {
+      const result = await state.record(run);
+      state.search?.warnOfCaptured(state.changes, "pass the data as the run's toolState");
+      return result;
+    } catch (error) {
+      const fault = attempt.faultOf(error, step);
+      const hasOwnSteps = journal.history.inside(step).some(({ name }) => !name.startsWith(`${step}/model`) && !name.startsWith(`${step}/!`));
+      const leavesNothing = state.changes.length === 0 && !hasOwnSteps; // a second try would make these again
+      const mayRepeat = leavesNothing && !attempt.isEffect && !call.signal?.aborted;
+      if (fault?.kind !== "outage" || !mayRepeat || waitedMs >= outageWaitMs) {
+        const substitute = call.substitute?.();
+        if (!substitute) throw error;
+        warnOfOutage(frame, step, call.tool.name, error, leavesNothing ? undefined : "to wait for the service first, set outageWait and use durableAgent(t, agent).asTool");
+        return substitute.result;
+      }
+      const ms = Math.min(Math.max(adapterTries.delayMs, Math.min(waitedMs, maxBackoffMs), fault.resetMs), outageWaitMs - waitedMs);
+      waitedMs += ms + performance.now() - started;
+      if (!attempt.cluster.inMemory) await pause(ms, attempt.stopping);
+      await journal.ready();
+    }
+  }
+}
