@@ -15,6 +15,7 @@ import { Query } from "./tasks/query.js";
 import { Declaration, splitCapability } from "./tasks/task.js";
 import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./core/types.js";
 import { maxHeld, Worker } from "./worker/worker.js";
+import { step } from "./steps/steps.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
 
@@ -53,7 +54,7 @@ export class App {
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
   task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): DeclaredTask<In, Out> {
-    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {});
+    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}, step);
     const outageWaitMs = options.outageWait === undefined ? this.outageWaitMs || undefined : milliseconds(options.outageWait);
     return this.add(task, [[capability, taskPerformer(handler, options.parse, outageWaitMs)]], handler);
   }
@@ -72,8 +73,8 @@ export class App {
     if (options.outageWait !== undefined) throw new TypeError("an effect's steps cannot wait in an outage; pass outageWait to the t.call of the effect, or set it on the calling task");
     const [action, target] = splitCapability(capability);
     const terms = { guarantee: "exactly_once", verify: verify ? { action: `${action}.verify` } : { person: "*" }, approval: approvers && { approvers } };
-    const task = new Declaration(this.cluster, this.fleet, capability, defaults, terms);
-    const rollback = rollbackPerformer((leased, context) => new Declaration(this.cluster, this.fleet, leased, defaults, { ...terms, context }));
+    const task = new Declaration(this.cluster, this.fleet, capability, defaults, terms, step);
+    const rollback = rollbackPerformer((leased, context) => new Declaration(this.cluster, this.fleet, leased, defaults, { ...terms, context }, step));
     const performers: [string, Performer][] = [[capability, effectPerformer(handler, rollback, milliseconds(verifyAfter) / 1000, options.parse, this.outageWaitMs)]];
     if (verify) performers.push([`${action}.verify:${target}`, verifyPerformer(verify, options.parse, this.outageWaitMs)]);
     return this.add(task, performers, handler);
@@ -82,7 +83,7 @@ export class App {
   /** Declares a capability whose handler runs in another program. */
   remote<In = unknown, Out = unknown>(capability: string, options: DeclareOptions<In> = {}): DeclaredTask<In, Out> {
     if (options.outageWait !== undefined) throw new TypeError(`the handler of ${capability} runs elsewhere; set outageWait there, or pass it to t.call`);
-    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {});
+    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}, step);
     return options.cron === undefined ? task as DeclaredTask<In, Out> : this.add(task, []);
   }
 

@@ -34,6 +34,7 @@ import { invokeTool, type Origin } from "./adapters/openai-agents/tools.js";
 import { agentsPackage, privateMember, warnIfUntested } from "./introspection/private-members.js";
 import { enableSearch, prepareReplay } from "./steps/tool-state/restore.js";
 import { listTools } from "./adapters/common/tool-calls.js";
+import { checkToolResult } from "./proxy/tool-waits.js";
 
 enableSearch();
 
@@ -136,7 +137,7 @@ function copyOf<T extends object>(root: Frame, state: object | undefined, origin
 /** The copy is not made with `clone`, which drops event listeners and a subclass's methods. */
 function agentOf<A extends AnyAgent>(root: Frame, agent: A, toolState?: object): A {
   if ("capabilities" in agent) throw new PermanentError(`${agent.name} is a sandbox agent, whose commands a replay would repeat; run it inside one t.step`);
-  agent.mcpServers.forEach(watchServer);
+  agent.mcpServers.forEach((server) => watchServer(server, checkToolResult));
   const getMcpTools = privateMember(agentsPackage, agent as AnyAgent, "getMcpTools");
   return copyOf<A>(root, toolState, agent, () => Object.assign(Object.create(Object.getPrototypeOf(agent)), agent, {
     model: typeof agent.model === "object" ? modelOf(root, agent.model) : agent.model,

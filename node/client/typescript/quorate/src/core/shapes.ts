@@ -2,6 +2,8 @@
 
 import { types } from "node:util";
 
+/** In one variable, or in one member of a context. */
+export const maxValues = 100_000;
 const clientMethods = ["emit", "dispatchEvent", "connect", "disconnect", "destroy", "fetch", "request", "query"];
 
 export type Kind = "array" | "set" | "map" | "object";

@@ -6,7 +6,7 @@
 import type { Variables } from "../steps/tool-state/enclosing.js";
 import { factoryScopes, isShared } from "./ownership.js";
 import { namesIn, type Scope, scopesOf, sourceOf } from "./reflection.js";
-import { entriesOf } from "../steps/tool-state/snapshot.js";
+import { entriesOf } from "../core/shapes.js";
 
 export interface ToolCode {
   execute?: unknown;

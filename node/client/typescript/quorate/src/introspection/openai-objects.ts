@@ -1,11 +1,9 @@
 // Reads the proxy's reason for not running an MCP tool, which the OpenAI Agents SDK drops from the tool's result.
 
-import { checkToolResult } from "../proxy/tool-waits.js";
-
 const watched = new WeakSet<object>();
 
 /** It changes the server itself, because the framework caches tools that are bound to it. */
-export function watchServer(server: object): void {
+export function watchServer(server: object, checkToolResult: (result: unknown) => Promise<unknown>): void {
   if (watched.has(server)) return;
   watched.add(server);
   for (const name of ["callTool", "callToolResult"]) {

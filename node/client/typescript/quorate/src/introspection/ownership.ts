@@ -4,9 +4,8 @@
 // Its age must be read before that run: afterwards, `registry.cart = cart` and `cart = registry.cart` leave the same data.
 
 import type { Attempt } from "../tasks/attempt.js";
-import { now } from "../steps/tool-state/origins.js";
 import { namesIn, type Scope, scopesOf, sourceOf } from "./reflection.js";
-import { entriesOf, maxValues } from "../steps/tool-state/snapshot.js";
+import { entriesOf, maxValues } from "../core/shapes.js";
 
 const maxFunctions = 32; // that are followed from one handler
 
@@ -16,8 +15,8 @@ const factories = new WeakMap<object, Map<object, string[]>>();
 const origins = new WeakMap<object, { task: string; seenAt: number }>();
 
 /** Returns when a tool of the task first reached the object, or -1 if it is shared. */
-export function seenAt({ lease }: Attempt, object: object): number {
-  const origin = origins.get(object) ?? { task: lease.task_id, seenAt: now() };
+export function seenAt({ lease }: Attempt, object: object, now: number): number {
+  const origin = origins.get(object) ?? { task: lease.task_id, seenAt: now };
   origins.set(object, origin);
   if (origin.task !== lease.task_id) shared.add(object);
   return shared.has(object) ? -1 : origin.seenAt;

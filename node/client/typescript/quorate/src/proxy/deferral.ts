@@ -4,8 +4,7 @@ import { type Attempt, circumstancesOf } from "../tasks/attempt.js";
 import type { Node } from "../transport/cluster.js";
 import { describe } from "../core/error-text.js";
 import { NotDoneError, PermanentError, QuorateError } from "../core/errors.js";
-import { minResetMs } from "../steps/outage-waits.js";
-import { faultOf } from "../transport/outage.js";
+import { faultOf, minResetMs } from "../transport/outage.js";
 import { release, type Settlement } from "../tasks/outcome.js";
 
 const probeMs = 2000;

@@ -4,10 +4,10 @@
 // budget, a quota or a pause, the task is released for the proxy's delay, and the cluster wakes it if a budget is raised.
 // The call stays pending, so neither the handler nor a model can take the proxy's response for the tool's result.
 
-import { current } from "../core/current.js";
+import { current, frameOf } from "../core/current.js";
 import { describe } from "../core/error-text.js";
 import { CancelledError, PermanentError, ReleaseError, UnavailableError } from "../core/errors.js";
-import { type Frame, frameOf } from "../steps/frame.js";
+import type { Frame } from "../steps/frame.js";
 import { release, type Settlement } from "../tasks/outcome.js";
 
 export const waitHeader = "quorate-wait"; // "approval", "limit" or "outage"

@@ -4,9 +4,9 @@ import { PermanentError } from "../core/errors.js";
 import type { Journal } from "./journal.js";
 import { typeName } from "../core/options.js";
 import type { Step, StoredFile } from "../core/step-types.js";
+import { filePath, transferMs } from "../tasks/handle.js";
 
 const maxFileBytes = 64 << 20;
-export const transferMs = 10 * 60_000; // for one file; 64 MiB at 1 Mbit/s
 
 const contentTypes = new Map(Object.entries({
   csv: "text/csv", html: "text/html", md: "text/markdown", txt: "text/plain", json: "application/json", pdf: "application/pdf",
@@ -15,10 +15,6 @@ const contentTypes = new Map(Object.entries({
 
 export function contentTypeOf(name: string): string {
   return contentTypes.get(/\.(\w+)$/.exec(name)?.[1].toLowerCase() ?? "") ?? "application/octet-stream";
-}
-
-export function filePath(taskPath: string, name: string): string {
-  return `${taskPath}/files/${encodeURIComponent(name)}`;
 }
 
 /** Cuts off a final high surrogate, which UTF-8 can encode only together with the start of the next piece. */

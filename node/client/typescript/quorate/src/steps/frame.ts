@@ -1,34 +1,15 @@
 // Where code runs: in a handler, or in the function of one of its steps. A frame gives operations their names.
 
 import type { Attempt } from "../tasks/attempt.js";
-import { current } from "../core/current.js";
 import { isPublish } from "./history.js";
 import { mapIdentity, tag } from "./identity.js";
 import { Journal } from "./journal.js";
 import { type CallKind, Names } from "./names.js";
 import { typeName } from "../core/options.js";
-import type { Requests } from "../tasks/requests.js";
 import type { Scope } from "../core/timers.js";
 
 export const maxNameBytes = 256;
 const maxScopeBytes = 256;
-
-/** Returns the innermost running step of the attempt that the calling code belongs to, or the root.
- * A function that has timed out keeps its frame, which rejects further operations. */
-export function frameOf(root: Frame): Frame {
-  let frame = current.getStore();
-  while (frame?.closed && !frame.expiry?.aborted) frame = frame.parent;
-  return frame?.attempt === root.attempt ? frame : root;
-}
-
-/** Returns the record for a submission or a signal of the calling code, if that is a handler outside its steps. */
-export function callerRequests(): Requests | undefined {
-  const caller = current.getStore();
-  if (!caller) return undefined;
-  const { format6, isEffect, ended } = caller.attempt;
-  if (!format6 || isEffect || ended.aborted) return undefined;
-  return frameOf(caller).parent ? undefined : caller.journal.recorder();
-}
 
 /** The application's function for a step, and its argument in a map. */
 export interface StepCode {

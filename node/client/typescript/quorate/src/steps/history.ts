@@ -1,6 +1,7 @@
 // The saved steps of a task, indexed for a replay, and which of its children this run has reached.
 
 import type { Step } from "../core/step-types.js";
+import { append } from "../core/lists.js";
 
 /** Yields a/b/c, a/b and a. */
 export function* paths(name: string): Generator<string> {
@@ -14,12 +15,6 @@ export const isPublish = (name: string): boolean => /(^|\/)!publish:/.test(name)
 
 /** Returns the name that the repeats of a step and the items of a map share. */
 export const familyOf = (name: string): string => name.replace(/[~/]\d+(?=$|[~/])/g, "");
-
-export function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
-  const list = lists.get(key);
-  if (list) list.push(item);
-  else lists.set(key, [item]);
-}
 
 export class History {
   readonly steps = new Map<string, Step>();

@@ -1,7 +1,7 @@
 // The steps of one attempt's task: those that are kept, and the requests that save or open more.
 
 import { type Attempt, outageFormat } from "../tasks/attempt.js";
-import { type Cluster, isThrottled, longPollMs } from "../transport/cluster.js";
+import { isThrottled, longPollMs } from "../transport/cluster.js";
 import { PermanentError, QuorateError, ReleaseError } from "../core/errors.js";
 import { Failures } from "./failures.js";
 import { History } from "./history.js";
@@ -12,8 +12,8 @@ import { Requests } from "../tasks/requests.js";
 import { setImmediate } from "../core/real-timers.js";
 import type { SignalQueue } from "./signal-queue.js";
 import type { Step } from "../core/step-types.js";
-import type { Signal } from "../core/timers.js";
 import { Waits } from "./waits.js";
+import { readSteps } from "../tasks/handle.js";
 
 export const maxStepBatch = 256;
 export const maxBatchChars = 256 << 10; // see batch.ts
@@ -52,11 +52,6 @@ interface Save extends SaveOptions {
   name: string;
   resolve(steps: Step[]): void;
   reject(error: unknown): void;
-}
-
-export function readSteps(cluster: Cluster, path: string, after: number, o: { waitMs?: number; patienceMs?: number; signal?: Signal } = {}): Promise<StepPage> {
-  const query = [after && `after=${after}`, o.waitMs && `wait=${o.waitMs}ms`].filter(Boolean).join("&");
-  return cluster.call("GET", `${path}/steps${query && "?"}${query}`, o);
 }
 
 /** It exists from a handler's first durable operation or its replay, so other tasks pay nothing. */

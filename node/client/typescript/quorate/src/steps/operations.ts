@@ -3,7 +3,7 @@
 import { createHash } from "node:crypto";
 import { isThrottled } from "../transport/cluster.js";
 import { requireValidator } from "../core/decode.js";
-import { describe, stepErrorOf } from "../core/error-text.js";
+import { describe } from "../core/error-text.js";
 import { StepError } from "../core/errors.js";
 import type { Frame } from "./frame.js";
 import { fingerprintOf, questionIdentity, tag } from "./identity.js";
@@ -19,6 +19,7 @@ import { argument, listOf, named, outcomeOf, requireCount, saveValue, valueOf } 
 import { Declaration } from "../tasks/task.js";
 import { pause } from "../core/timers.js";
 import type { Duration, Handle } from "../core/types.js";
+import { stepErrorOf } from "../tasks/step-errors.js";
 
 const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached", "parse", "outageWait"];
 const startOutageWait = "30m"; // no parent resumes a child that it does not wait for

@@ -6,9 +6,8 @@
 
 import type { Journal } from "./journal.js";
 import type { Step } from "../core/step-types.js";
+import { maxResetMs, minResetMs } from "../transport/outage.js";
 
-export const minResetMs = 1000; // a shorter Retry-After is left to the ordinary backoff
-export const maxResetMs = 60_000; // the longest one that a step waits for, and its longest wait while no step succeeds
 export const maxBackoffMs = 30_000;
 const maxBackoffs = 1000; // for one outageWait; only one of more than eight hours needs longer backoffs
 const resetSlackMs = 250; // lets steps that fail just after each other share a backoff

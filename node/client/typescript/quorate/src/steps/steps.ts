@@ -3,7 +3,7 @@
 import { adapterHooks } from "./adapter-hooks.js";
 import { withoutAddedFields } from "./added-fields.js";
 import { decode, requireValidator, validate } from "../core/decode.js";
-import { describe, describeFully, stepErrorOf } from "../core/error-text.js";
+import { describe } from "../core/error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/errors.js";
 import { contentTypeOf, pieces, readFile, upload } from "./files.js";
 import type { Frame, StepCode } from "./frame.js";
@@ -16,6 +16,7 @@ import { checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "../core/step-types.js";
 import { TokenSender } from "./tokens.js";
 import { Backoff, defaultRetries, defaultRetryDelayMs, runTry, type Tries } from "./tries.js";
+import { describeFully, stepErrorOf } from "../tasks/step-errors.js";
 
 export const maxStepValueBytes = 1 << 20;
 const defaultConcurrency = 8;

@@ -2,14 +2,11 @@
 
 import { randomUUID } from "node:crypto";
 import type { Cluster } from "../transport/cluster.js";
-import { current } from "../core/current.js";
+import { callerRequests, current } from "../core/current.js";
 import { decode } from "../core/decode.js";
 import { uncaughtMark } from "../core/error-text.js";
 import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "../core/errors.js";
 import { events } from "./events.js";
-import { filePath, transferMs } from "../steps/files.js";
-import { callerRequests } from "../steps/frame.js";
-import { readSteps } from "../steps/journal.js";
 import { longPoll } from "./long-poll.js";
 import { requireKnown, seconds, toJSON } from "../core/options.js";
 import type { TaskFilter } from "../core/query-types.js";
@@ -17,6 +14,8 @@ import { Query } from "./query.js";
 import type { Step } from "../core/step-types.js";
 import type { Handle, TaskStatus } from "../core/types.js";
 import { publishedValues } from "./values.js";
+import type { StepPage } from "../steps/journal.js";
+import type { Signal } from "../core/timers.js";
 
 const taskId = /^t[0-9a-v]{26}$/;
 const pathOf = (id: string): string => `/v1/tasks/${encodeURIComponent(id)}`;
@@ -215,4 +214,15 @@ async function send(cluster: Cluster, path: string, name: string, value: unknown
     if (e instanceof UnavailableError) e.key = key;
     throw e;
   }
+}
+
+export function readSteps(cluster: Cluster, path: string, after: number, o: { waitMs?: number; patienceMs?: number; signal?: Signal } = {}): Promise<StepPage> {
+  const query = [after && `after=${after}`, o.waitMs && `wait=${o.waitMs}ms`].filter(Boolean).join("&");
+  return cluster.call("GET", `${path}/steps${query && "?"}${query}`, o);
+}
+
+export const transferMs = 10 * 60_000; // for one file; 64 MiB at 1 Mbit/s
+
+export function filePath(taskPath: string, name: string): string {
+  return `${taskPath}/files/${encodeURIComponent(name)}`;
 }

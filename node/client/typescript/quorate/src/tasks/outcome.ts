@@ -1,10 +1,11 @@
 // Translates how a handler ended into a settlement. The cluster decides what happens next.
 
 import { type Attempt, isRelease } from "./attempt.js";
-import { describe, describeFully, stepCodeOf, timedOutMark, uncaughtMark } from "../core/error-text.js";
+import { describe, timedOutMark, uncaughtMark } from "../core/error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/errors.js";
 import { toJSON, typeName, UnfinishedError } from "../core/options.js";
-import { maxResetMs } from "../steps/outage-waits.js";
+import { maxResetMs } from "../transport/outage.js";
+import { describeFully, stepCodeOf } from "./step-errors.js";
 
 export const minDelaySeconds = 0.001; // without a delay, a released best_effort task would fail
 const maxDelaySeconds = 365 * 24 * 3600;

@@ -2,12 +2,12 @@
 
 import { createHash, randomUUID } from "node:crypto";
 import type { CallOptions, Cluster } from "../transport/cluster.js";
-import { current } from "../core/current.js";
+import { current, frameOf } from "../core/current.js";
 import { describe } from "../core/error-text.js";
 import { PermanentError, QuorateError, UnavailableError } from "../core/errors.js";
-import { type Frame, frameOf } from "../steps/frame.js";
+import type { Frame } from "../steps/frame.js";
 import { release } from "./outcome.js";
-import { step } from "../steps/steps.js";
+import type { step as runStep } from "../steps/steps.js";
 
 const throttledMs = 2000; // how long a handler retries a send, and how long it is then released
 
@@ -24,12 +24,15 @@ export interface SendRequest {
 /** Stores what the run needs before it starts. */
 type Prepare = (o: CallOptions) => Promise<unknown> | undefined;
 
+/** The function that runs a step. The app passes it, because this folder is below steps. */
+export type RunStep = typeof runStep;
+
 const newId = (): string => `auto-${randomUUID()}`;
 
 /** Returns the message's ID. */
-export async function sendMessage(cluster: Cluster, request: SendRequest, prepare: Prepare): Promise<string> {
+export async function sendMessage(cluster: Cluster, request: SendRequest, prepare: Prepare, step: RunStep): Promise<string> {
   const frame = current.getStore();
-  if (frame && !frame.attempt.ended.aborted) return sendAsStep(frameOf(frame), cluster, request, prepare);
+  if (frame && !frame.attempt.ended.aborted) return sendAsStep(frameOf(frame), cluster, request, prepare, step);
   request.idempotency_key ??= newId();
   const json = JSON.stringify(request);
   const alone = (): Promise<{ message: string }> => cluster.call("POST", "/v1/keyed/send", { raw: json });
@@ -43,7 +46,7 @@ export async function sendMessage(cluster: Cluster, request: SendRequest, prepar
 }
 
 /** Saves an idempotency key before it sends. One derived from the step's name would repeat after continueWith. */
-function sendAsStep(frame: Frame, cluster: Cluster, request: SendRequest, prepare: Prepare): Promise<string> {
+function sendAsStep(frame: Frame, cluster: Cluster, request: SendRequest, prepare: Prepare, step: RunStep): Promise<string> {
   const { attempt, journal } = frame;
   const address = `${request.task.action}:${request.task.target}\n${request.key}\n${request.name}`; // as in the other SDKs
   const name = `!send:${createHash("sha256").update(address).digest("hex").slice(0, 16)}`;

@@ -2,18 +2,17 @@
 
 import { randomUUID } from "node:crypto";
 import type { CallOptions, Cluster } from "../transport/cluster.js";
-import { current } from "../core/current.js";
+import { callerRequests, current } from "../core/current.js";
 import { requireValidator } from "../core/decode.js";
 import { describe } from "../core/error-text.js";
 import { type Problem, QuorateError, UnavailableError } from "../core/errors.js";
-import { callerRequests } from "../steps/frame.js";
 import { handleOf, namedHandle, replayedHandle } from "./handle.js";
 import type { KeyHandle, Message } from "../core/keyed-types.js";
 import { keyHandleOf, type KeyRef, messageOf, requireText } from "./keyed.js";
 import { limitFields, limitKey } from "./limits.js";
 import { encode, maxValueBytes, rejectInstance, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "../core/options.js";
 import type { Requests } from "./requests.js";
-import { sendMessage } from "./send.js";
+import { type RunStep, sendMessage } from "./send.js";
 import { clearUnsuccessful, maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
 import { failAll, submitAll } from "./submit-many.js";
 import type { Signal } from "../core/timers.js";
@@ -49,7 +48,10 @@ export class Declaration<In, Out> {
   private readonly parsed: boolean;
   private warnedOfKey = false;
 
-  constructor(private readonly cluster: Cluster, private readonly fleet: string | undefined, readonly capability: string, options: DeclareOptions<In>, private readonly terms: object) {
+  constructor(
+    private readonly cluster: Cluster, private readonly fleet: string | undefined, readonly capability: string, options: DeclareOptions<In>,
+    private readonly terms: object, private readonly step: RunStep,
+  ) {
     [this.action, this.target] = splitCapability(capability);
     requireKnown(options, [...taskOptionNames, "limit", "parse", "keyed", "stateTtl", "outageWait", ...scheduleOptionNames]);
     const { limit, cron, zone, overlap, missed, input, parse, keyed, stateTtl, outageWait, ...defaults } = options;
@@ -224,7 +226,7 @@ export class Declaration<In, Out> {
     task.fleet_id = ref.fleet_id;
     task.creator_task_id = current.getStore()?.attempt.lease.task_id;
     const request = { task, key, name, value: toJSON(value), idempotency_key: options.id, state_ttl_seconds: this.keyed?.state_ttl_seconds };
-    return messageOf(this.cluster, ref, await sendMessage(this.cluster, request, (o) => this.putLimit(ref.fleet_id, o)));
+    return messageOf(this.cluster, ref, await sendMessage(this.cluster, request, (o) => this.putLimit(ref.fleet_id, o), this.step));
   }
 
   readonly handle = ((of: string | { key: string }): Handle<Out> | KeyHandle<Out> => {

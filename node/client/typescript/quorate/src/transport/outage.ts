@@ -6,6 +6,9 @@ import { STATUS_CODES } from "node:http";
 import { isBrokenCall, isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 import { CancelledError, NotDoneError, PermanentError, ReleaseError, TaskFailedError, UnavailableError } from "../core/errors.js";
 
+export const minResetMs = 1000; // a shorter Retry-After is left to the ordinary backoff
+export const maxResetMs = 60_000; // the longest one that a step waits for, and its longest wait while no step succeeds
+
 const maxErrors = 16; // of the causes that are examined
 const maxTextChars = 4 << 10;
 const tooLarge = /(request|prompt|input)( is)?[ _]too[ _](large|long)|long context/i;

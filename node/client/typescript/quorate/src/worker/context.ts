@@ -6,7 +6,7 @@ import { defer } from "./cleanup.js";
 import { longPollMs } from "../transport/cluster.js";
 import { describe } from "../core/error-text.js";
 import { PermanentError, QuorateError, UnavailableError } from "../core/errors.js";
-import { type Frame, frameOf } from "../steps/frame.js";
+import type { Frame } from "../steps/frame.js";
 import { Locks } from "../steps/locks.js";
 import { ask, call as callTask, continueWith, first, mapTask, publish, signal as waitForSignal, signals, sleep, start, undo } from "../steps/operations.js";
 import { milliseconds, requireKnown, seconds, toJSON } from "../core/options.js";
@@ -17,6 +17,7 @@ import { Declaration } from "../tasks/task.js";
 import { Scope } from "../core/timers.js";
 import { throwIfSuspended } from "../proxy/tool-waits.js";
 import type { Context, Duration, HandoffOptions, Reservation, Resource } from "../core/types.js";
+import { frameOf } from "../core/current.js";
 
 const receiverMs = 10_000; // how long an offer waits for a receiver to exist
 const handoffLayer = 4; // its retryable errors mean that there is no receiver

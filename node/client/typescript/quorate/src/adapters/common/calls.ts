@@ -30,7 +30,7 @@
 //   data fields, but not a custom class. Other class instances become plain objects, in the first run too.
 
 import { current } from "../../core/current.js";
-import { describe, describeFully } from "../../core/error-text.js";
+import { describe } from "../../core/error-text.js";
 import { PermanentError, ReleaseError } from "../../core/errors.js";
 import { Frame } from "../../steps/frame.js";
 import { release } from "../../tasks/outcome.js";
@@ -43,6 +43,7 @@ import { matcherOf } from "./matching.js";
 import { kept, type Outcome, save } from "../../steps/saved-calls.js";
 import type { Change } from "../../steps/tool-state/timeline.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
+import { describeFully } from "../../tasks/step-errors.js";
 
 export const adapterTries: Tries = { retries: 0, explicit: false, delayMs: 4 * defaultRetryDelayMs }; // the ordinary retries are the framework's
 

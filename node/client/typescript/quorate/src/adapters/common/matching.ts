@@ -5,10 +5,10 @@
 // after a deploy, takes its step by position. Steps of older SDKs have no label, and names.ts matches them.
 
 import type { Frame } from "../../steps/frame.js";
-import { append } from "../../steps/history.js";
 import { fingerprintOf, tag } from "../../steps/identity.js";
 import { differs } from "../../steps/names.js";
 import { pause } from "../../core/timers.js";
+import { append } from "../../core/lists.js";
 
 const maxPeers = 64; // in one label
 const ownerWaitMs = 500; // before a changed call takes a step that a slower run may still ask for

@@ -1,7 +1,7 @@
 // Model calls as steps. calls.ts has the rules.
 
 import { describe } from "../../core/error-text.js";
-import { type Frame, frameOf } from "../../steps/frame.js";
+import type { Frame } from "../../steps/frame.js";
 import { fingerprintOf } from "../../steps/identity.js";
 import { faultOf, modelErrors } from "../../transport/outage.js";
 import { saveValue } from "../../steps/steps.js";
@@ -10,6 +10,7 @@ import { adapterTries, callSignal, type Failed, failures, keepFailure, noteFailu
 import { matcherOf } from "./matching.js";
 import { digest, save } from "../../steps/saved-calls.js";
 import { pack } from "../../core/framework-values.js";
+import { frameOf } from "../../core/current.js";
 
 const maxPaidRepeats = 2; // with a task's four attempts, a broken stream is paid for six times
 

@@ -2,7 +2,7 @@
 
 import { describe } from "../../core/error-text.js";
 import { PermanentError, ReleaseError, StepError } from "../../core/errors.js";
-import { type Frame, frameOf } from "../../steps/frame.js";
+import type { Frame } from "../../steps/frame.js";
 import { failure } from "../../tasks/outcome.js";
 import { awaitingTool } from "../../proxy/tool-waits.js";
 import { Backoff, type Tries } from "../../steps/tries.js";
@@ -11,6 +11,7 @@ import { matcherOf } from "./matching.js";
 import { pausedSuffix, stateOf, type ToolData } from "../../steps/tool-state/restore.js";
 import { digest, type Outcome, save } from "../../steps/saved-calls.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
+import { frameOf } from "../../core/current.js";
 
 export interface ToolCall {
   id: string;

@@ -14,11 +14,12 @@ import { randomUUID } from "node:crypto";
 import type { LangGraphRunnableConfig, StateSnapshot } from "@langchain/langgraph";
 import type { SerializerProtocol } from "@langchain/langgraph-checkpoint";
 import { PermanentError } from "../../core/errors.js";
-import { type Frame, frameOf } from "../../steps/frame.js";
+import type { Frame } from "../../steps/frame.js";
 import { callingRoot, callSignal } from "../common/calls.js";
 import { watchingThread } from "./retries.js";
 import { restoreFinishedTools } from "../../steps/tool-state/restore.js";
 import { digest, kept, save } from "../../steps/saved-calls.js";
+import { frameOf } from "../../core/current.js";
 
 export const callLabel = "quorate_call";
 export const runningCall = new AsyncLocalStorage<string>();

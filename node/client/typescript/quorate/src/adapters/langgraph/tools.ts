@@ -1,13 +1,14 @@
 // Makes LangChain tools durable steps. `ToolNode` would hand an outage to the model, and it checkpoints parallel tools only together.
 
 import { MemorySaver } from "@langchain/langgraph-checkpoint";
-import { type Frame, frameOf } from "../../steps/frame.js";
+import type { Frame } from "../../steps/frame.js";
 import { requireKnown } from "../../core/options.js";
 import { callingRoot } from "../common/calls.js";
 import { declareState, type ToolStateOption } from "../../steps/tool-state/named.js";
 import { graphPackage, privateMember, warnIfUntested } from "../../introspection/private-members.js";
 import { digest, kept, save } from "../../steps/saved-calls.js";
 import { callTool, endAttempt, endsRun } from "../common/tool-calls.js";
+import { frameOf } from "../../core/current.js";
 
 interface Tool {
   name: string;

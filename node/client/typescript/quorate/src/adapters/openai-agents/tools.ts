@@ -3,13 +3,14 @@
 import v8 from "node:v8";
 import { invokeFunctionTool, type Tool, tool as defineTool, ToolCallError } from "@openai/agents";
 import * as internals from "@openai/agents-core/utils/internal";
-import { type Frame, frameOf } from "../../steps/frame.js";
+import type { Frame } from "../../steps/frame.js";
 import { inheritedState } from "../../steps/tool-state/named.js";
 import { callNestedTool, withNestedTools } from "./nested.js";
 import { agentsPackage, missingMember, privateMember } from "../../introspection/private-members.js";
 import { scopesOf } from "../../introspection/reflection.js";
 import { hasHooks } from "../../steps/tool-state/timeline.js";
 import { callTool, endsRun } from "../common/tool-calls.js";
+import { frameOf } from "../../core/current.js";
 
 type Invocation = Parameters<typeof invokeFunctionTool>[0];
 type FunctionTool = Invocation["tool"];

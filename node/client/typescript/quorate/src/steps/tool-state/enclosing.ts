@@ -2,8 +2,8 @@
 
 import type { Frame, StepCode } from "../frame.js";
 import type { Edit } from "./diff.js";
-import { entriesOf, isAtom, kindOf } from "./snapshot.js";
 import { pack, unpack } from "../../core/framework-values.js";
+import { entriesOf, isAtom, kindOf } from "../../core/shapes.js";
 
 const maxSearched = 10_000; // values in the variables of one step
 

@@ -5,17 +5,18 @@
 // to an adapter outside that step. Those are identified by their order.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { current } from "../../core/current.js";
-import { type Frame, frameOf } from "../frame.js";
+import { current, frameOf } from "../../core/current.js";
+import type { Frame } from "../frame.js";
 import { typeName } from "../../core/options.js";
 import { Differ, type Edit, membersOf } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import { containersIn } from "./origins.js";
 import { Patcher, type Restoration, type WantedClass } from "./patch.js";
 import { holdsChanges, kept } from "../saved-calls.js";
-import { entriesOf, isInstance, kindOf, type Snapshot, Snapshots } from "./snapshot.js";
+import { type Snapshot, Snapshots } from "./snapshot.js";
 import { type Change, timelineOf } from "./timeline.js";
 import type { ToolLog } from "./log.js";
+import { entriesOf, isInstance, kindOf } from "../../core/shapes.js";
 
 export interface ToolStateOption {
   /** The object that tools change. A replay restores their changes to it, and to nothing else. Pass {} if they change nothing. */

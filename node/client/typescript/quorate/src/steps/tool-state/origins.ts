@@ -5,8 +5,9 @@
 
 import { fingerprintOf } from "../identity.js";
 import type { Patch } from "./diff.js";
-import { isAtom, kindOf, type Snapshot } from "./snapshot.js";
+import type { Snapshot } from "./snapshot.js";
 import { unpack } from "../../core/framework-values.js";
+import { isAtom, kindOf } from "../../core/shapes.js";
 
 /** The key under which a list is its own field. */
 export const listKey = Symbol("list");

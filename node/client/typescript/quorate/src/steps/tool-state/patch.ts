@@ -5,8 +5,9 @@
 
 import { type Assignment, type Edit, itemFingerprint, noteWritten, type Patch, wasWritten } from "./diff.js";
 import { type Expected, listKey, type Origins } from "./origins.js";
-import { type Kind, kindOf, type PrivateFields, type Snapshot, snapshotOf } from "./snapshot.js";
+import { type PrivateFields, type Snapshot, snapshotOf } from "./snapshot.js";
 import { unpack } from "../../core/framework-values.js";
+import { type Kind, kindOf } from "../../core/shapes.js";
 
 type Fingerprint = (item: unknown) => string;
 export type WantedClass = NonNullable<Edit["class"]>;

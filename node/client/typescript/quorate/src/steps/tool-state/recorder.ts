@@ -10,9 +10,10 @@ import type { Frame } from "../frame.js";
 import { inheriting, NamedState } from "./named.js";
 import { tick } from "./origins.js";
 import type { Search } from "./search.js";
-import { entriesOf, kindOf, type Snapshot } from "./snapshot.js";
+import type { Snapshot } from "./snapshot.js";
 import { type Change, exclusively, hasHooks, onSwitch, type Recorder, type Timeline, timelineOf } from "./timeline.js";
 import { ToolLog } from "./log.js";
+import { entriesOf, kindOf } from "../../core/shapes.js";
 
 type Snapshots = Map<string, Snapshot>;
 

@@ -2,7 +2,7 @@
 
 import { adapterHooks } from "../adapter-hooks.js";
 import type { Attempt } from "../../tasks/attempt.js";
-import { type Frame, frameOf, type StepCode } from "../frame.js";
+import type { Frame, StepCode } from "../frame.js";
 import { fingerprintOf } from "../identity.js";
 import type { Step } from "../../core/step-types.js";
 import type { Patches } from "./enclosing.js";
@@ -13,6 +13,7 @@ import { assignmentsOf, retriedFrame, Search } from "./search.js";
 import { snapshotOf } from "./snapshot.js";
 import { type Change, type Edits, timelineOf } from "./timeline.js";
 import { ToolState } from "./recorder.js";
+import { frameOf } from "../../core/current.js";
 
 export interface ToolData {
   name: string;

@@ -7,13 +7,14 @@ import type { Frame, StepCode } from "../frame.js";
 import { Captured, type ToolCode, variablesAround } from "../../introspection/captured.js";
 import { Differ, type Edit, holderOf, type Patch } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
-import { digestOf, hasDigest } from "./origins.js";
+import { digestOf, hasDigest, now } from "./origins.js";
 import { isShared, seenAt } from "../../introspection/ownership.js";
 import { Patcher, type Restoration, type WantedClass } from "./patch.js";
 import { type Accessor, accessorsOfCallers, canReflect, inspectedFields, scopesOf } from "../../introspection/reflection.js";
-import { isInstance, type Snapshot, snapshotOf, Snapshots } from "./snapshot.js";
+import { type Snapshot, snapshotOf, Snapshots } from "./snapshot.js";
 import { type Change, type Edits, timelineOf } from "./timeline.js";
 import { ToolLog } from "./log.js";
+import { isInstance } from "../../core/shapes.js";
 
 export interface SearchedTool extends ToolCode {
   name: string;
@@ -77,7 +78,7 @@ export class Search {
   private readonly differ: Differ;
   private readonly assigned: Assignments;
   private readonly copies = new Snapshots({
-    isShared: (container) => seenAt(this.caller.attempt, container) < 0,
+    isShared: (container) => seenAt(this.caller.attempt, container, now()) < 0,
     onTooLarge: (name, limit) => this.log.warnOfSize(name, limit),
     privateFields: inspectedFields,
   });
@@ -165,7 +166,7 @@ export class Search {
       warn: (problem) => this.log.warn(problem, problem),
       findPrototype: (wanted, neighbours) => findPrototype(wanted, neighbours, captured),
       onReloaded: (field) => this.warnOfReloaded(field),
-      isRetained: (container) => seenAt(attempt, container) < (appliedAt.get(id) ?? startedAt),
+      isRetained: (container) => seenAt(attempt, container, now()) < (appliedAt.get(id) ?? startedAt),
     });
     const retried = appliedAt.has(id) ? enclosing?.find(([step]) => `${step}/` === retriedFrame(this.caller)?.prefix)?.[1] : undefined;
     const variables = this.variables();

@@ -2,12 +2,8 @@
 
 import { types } from "node:util";
 import { type ClientNote, savedPartOf, stampOfRest } from "./clients.js";
-import { isClient, isNeverEntered, type Kind, kindOf, publicFieldsOf } from "../../core/shapes.js";
+import { isClient, isNeverEntered, type Kind, kindOf, maxValues, publicFieldsOf } from "../../core/shapes.js";
 
-export { entriesOf, isAtom, isInstance, type Kind, kindOf, publicFieldsOf } from "../../core/shapes.js";
-
-/** In one variable, or in one member of a context. */
-export const maxValues = 100_000;
 /** Once a tool call has compared this many values, it watches only small variables. */
 const maxCompared = 5_000_000;
 const maxSmallValues = 2_000;
