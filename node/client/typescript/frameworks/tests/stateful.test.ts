@@ -26,7 +26,7 @@ const spies = await vi.hoisted(async () => {
   const { toString } = Function.prototype;
   Function.prototype.toString = function () {
     const caller = new Error().stack?.split("\n").slice(2).find((line) => line.includes("/"));
-    if (caller?.includes("quorate/dist/frameworks/")) sources.add(this);
+    if (caller?.includes("quorate/dist/")) sources.add(this);
     return toString.call(this);
   };
   return { sources, connect: vi.spyOn(inspector.Session.prototype, "connect"), onInit: vi.spyOn(v8.promiseHooks, "onInit"), agent: Object.getOwnPropertyDescriptors(Agent.prototype) };
@@ -306,11 +306,12 @@ describe("a framework without a private member", async () => {
   const dir = resolve("build/node_modules/quorate-private");
   const specifier = "@openai/agents-core/utils/internal";
   cpSync("node_modules/quorate", dir, { recursive: true });
-  for (const file of ["openai-agents", "openai-tools"].map((each) => `${dir}/dist/frameworks/${each}.js`)) writeFileSync(file, readFileSync(file, "utf8").replace(specifier, "./stub.js"));
-  writeFileSync(`${dir}/dist/frameworks/stub.js`, `import * as real from "${specifier}";
+  const importer = `${dir}/dist/introspection/openai-internals.js`;
+  writeFileSync(importer, readFileSync(importer, "utf8").replace(specifier, "./stub.js"));
+  writeFileSync(`${dir}/dist/introspection/stub.js`, `import * as real from "${specifier}";
     export let ${internals};
     export const replace = (members) => void ({ ${internals} } = { ...real, ...members });`);
-  const sdk = Object.assign({}, ...await Promise.all(["index", "testing", "frameworks/openai-agents", "frameworks/stub"].map((name) => import(`${dir}/dist/${name}.js`))));
+  const sdk = Object.assign({}, ...await Promise.all(["index", "testing", "openai-agents", "introspection/stub"].map((name) => import(`${dir}/dist/${name}.js`))));
   const tools = () => agentTools({ a: () => 1 }, { needsApproval: async () => false });
   const stateWithout = (member: string) => Object.assign(new RunState(new RunContext(), "go", agentOf("A", [], []), 1), { [member]: undefined });
 

@@ -9,15 +9,15 @@
 // calls.ts lists the steps, and the rules that the adapters share.
 
 import { gateway, type LanguageModel, type LanguageModelMiddleware, type ToolSet, wrapLanguageModel } from "ai";
-import type { Frame } from "./steps/frame.js";
-import type { Context } from "./core/types.js";
 import { asError, watchStream } from "./adapters/ai/streams.js";
 import { callSignal, rootOf } from "./adapters/common/calls.js";
 import { callModel, type ModelRequest, type StreamFormat, streamModel } from "./adapters/common/model-calls.js";
-import { declareState, type ToolStateOption } from "./steps/tool-state/named.js";
-import { enableSearch, prepareReplay } from "./steps/tool-state/restore.js";
 import { callTool, endsRun } from "./adapters/common/tool-calls.js";
 import { frameOf } from "./core/current.js";
+import type { Context } from "./core/types.js";
+import type { Frame } from "./steps/frame.js";
+import { declareState, type ToolStateOption } from "./steps/tool-state/named.js";
+import { enableSearch, prepareReplay } from "./steps/tool-state/restore.js";
 
 enableSearch();
 

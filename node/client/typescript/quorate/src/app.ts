@@ -1,21 +1,22 @@
 import { randomBytes } from "node:crypto";
 import { hostname } from "node:os";
-import type { Extensions } from "./tasks/attempt.js";
-import { Cluster } from "./transport/cluster.js";
-import { codeDigest } from "./introspection/code-digest.js";
 import { resolve } from "./core/config.js";
 import { current } from "./core/current.js";
-import { namedHandle } from "./tasks/handle.js";
-import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./worker/handlers.js";
-import { checkedMiddleware } from "./steps/middleware.js";
 import { milliseconds, requireKnown, typeName } from "./core/options.js";
-import { sharedProxyOf } from "./proxy/fetch.js";
 import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./core/query-types.js";
+import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./core/types.js";
+import { codeDigest } from "./introspection/code-digest.js";
+import { handlerSource } from "./introspection/handler-source.js";
+import { sharedProxyOf } from "./proxy/fetch.js";
+import { checkedMiddleware } from "./steps/middleware.js";
+import { step } from "./steps/steps.js";
+import type { Extensions } from "./tasks/attempt.js";
+import { namedHandle } from "./tasks/handle.js";
 import { Query } from "./tasks/query.js";
 import { Declaration, splitCapability } from "./tasks/task.js";
-import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./core/types.js";
+import { Cluster } from "./transport/cluster.js";
+import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./worker/handlers.js";
 import { maxHeld, Worker } from "./worker/worker.js";
-import { step } from "./steps/steps.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
 
@@ -126,7 +127,7 @@ export class App {
     for (const [capability] of performers) if (this.performers.has(capability)) throw new Error(`${capability} already has a handler`);
     for (const [capability, performer] of performers) this.performers.set(capability, performer);
     this.declarations.push(task);
-    if (handler) this.handlers.push({ declared: task.declared(), source: String(handler) });
+    if (handler) this.handlers.push({ declared: task.declared(), source: handlerSource(handler) });
     return task as DeclaredTask<In, Out>;
   }
 

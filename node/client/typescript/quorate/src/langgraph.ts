@@ -39,12 +39,12 @@ import {
   type CheckpointPendingWrite, type CheckpointTuple, getCheckpointId, maxChannelVersion, type PendingWrite,
   type SerializerProtocol, TASKS, WRITES_IDX_MAP,
 } from "@langchain/langgraph-checkpoint";
-import { App } from "./app.js";
-import { requireKnown } from "./core/options.js";
 import { callLabel, makeDurable, runningCall } from "./adapters/langgraph/calls.js";
 import { type LatestChange, latestChange, requireChanges } from "./adapters/langgraph/retries.js";
 import { findTasks, type Store } from "./adapters/langgraph/segment.js";
 import { type Blob, Draft, type Found, Thread, threadAction } from "./adapters/langgraph/thread.js";
+import { App } from "./app.js";
+import { requireKnown } from "./core/options.js";
 
 export { durableTools } from "./adapters/langgraph/tools.js";
 

@@ -14,27 +14,25 @@
 //
 // calls.ts lists the steps, and the rules that the adapters share.
 
-import { Readable } from "node:stream";
 import {
   type Agent, type AgentInputItem, type FunctionTool, Handoff, type Model, type ModelRequest, type NonStreamRunOptions, type RunConfig, Runner,
   type RunResult, RunState, type Session, StreamedRunResult, type StreamEvent, type StreamRunOptions, type Tool, Usage,
 } from "@openai/agents";
-import * as internals from "@openai/agents-core/utils/internal";
-import { describe } from "./core/error-text.js";
-import { PermanentError } from "./core/errors.js";
-import type { Frame } from "./steps/frame.js";
-import { requireKnown } from "./core/options.js";
-import type { Context } from "./core/types.js";
 import { callingRoot, rootOf } from "./adapters/common/calls.js";
 import { callModel, type StreamFormat, streamModel } from "./adapters/common/model-calls.js";
-import { declareState, inheriting, type ToolStateOption } from "./steps/tool-state/named.js";
-import { watchServer } from "./introspection/openai-objects.js";
+import { listTools } from "./adapters/common/tool-calls.js";
 import { durableSession } from "./adapters/openai-agents/sessions.js";
 import { invokeTool, type Origin } from "./adapters/openai-agents/tools.js";
-import { agentsPackage, privateMember, warnIfUntested } from "./introspection/private-members.js";
-import { enableSearch, prepareReplay } from "./steps/tool-state/restore.js";
-import { listTools } from "./adapters/common/tool-calls.js";
+import { PermanentError } from "./core/errors.js";
+import { requireKnown } from "./core/options.js";
+import type { Context } from "./core/types.js";
+import { currentAgentOf, internal, mcpToolsGetterOf, modelNameOf, runContextOf } from "./introspection/openai-internals.js";
+import { guardPipes, watchServer } from "./introspection/openai-objects.js";
+import { agentsPackage, warnIfUntested } from "./introspection/private-members.js";
 import { checkToolResult } from "./proxy/tool-waits.js";
+import type { Frame } from "./steps/frame.js";
+import { declareState, inheriting, type ToolStateOption } from "./steps/tool-state/named.js";
+import { enableSearch, prepareReplay } from "./steps/tool-state/restore.js";
 
 enableSearch();
 
@@ -55,8 +53,6 @@ const copies = new WeakMap<Frame, WeakMap<object, WeakMap<object, object>>>();
 const originals = new WeakMap<object, { root: Frame; original: object }>();
 
 const isCopy = (root: Frame, value: object): boolean => originals.get(value)?.root === root;
-const internal = <Name extends keyof typeof internals>(name: Name): typeof internals[Name] => privateMember(agentsPackage, internals, name);
-const currentAgentOf = (state: RunState<unknown, AnyAgent>): AnyAgent => privateMember(agentsPackage, state, "_currentAgent");
 
 /** Replaces the SDK's `run` in a handler, and in the tools and guardrails that it calls. */
 export const run = (async (agent: AnyAgent, input: unknown, options?: ToolStateOption) => {
@@ -64,7 +60,7 @@ export const run = (async (agent: AnyAgent, input: unknown, options?: ToolStateO
   if (!t) throw new TypeError('call this run inside a handler; elsewhere, use the one from "@openai/agents"');
   if (input instanceof RunState && !isCopy(rootOf(t), currentAgentOf(input))) {
     if (!options?.toolState) prepareReplay(rootOf(t));
-    const context = privateMember(agentsPackage, input, "_context");
+    const context = runContextOf(input);
     input = await RunState.fromStringWithContext(durableAgent(t, agent), input.toString(), context);
   }
   return Reflect.apply(durableRunner(t).run, undefined, [agent, input, options]);
@@ -99,18 +95,6 @@ export function durableRunner(t: Context, config: Partial<RunConfig> & ToolState
   return runner;
 }
 
-/** `pipe` does not listen for errors, so one task's cancellation would end the process. `completed` still has the error. */
-function guardPipes({ attempt }: Frame, result: { toTextStream(...args: never[]): unknown }): void {
-  const original = result.toTextStream.bind(result);
-  result.toTextStream = (...args) => {
-    const stream = original(...args);
-    if (!(stream instanceof Readable)) return stream;
-    return stream.on("error", (error) => {
-      if (stream.listenerCount("error") === 1 && !attempt.reason()) attempt.cluster.warn(`a text stream of task ${attempt.lease.task_id} has failed: ${describe(error)}`);
-    });
-  };
-}
-
 /** Returns the copy of an agent that a durable runner uses. Call `asTool` on it to make the calls of a nested agent steps too. */
 export function durableAgent<A extends AnyAgent>(t: Context, agent: A, options: ToolStateOption = {}): A {
   const root = rootOf(t);
@@ -138,7 +122,7 @@ function copyOf<T extends object>(root: Frame, state: object | undefined, origin
 function agentOf<A extends AnyAgent>(root: Frame, agent: A, toolState?: object): A {
   if ("capabilities" in agent) throw new PermanentError(`${agent.name} is a sandbox agent, whose commands a replay would repeat; run it inside one t.step`);
   agent.mcpServers.forEach((server) => watchServer(server, checkToolResult));
-  const getMcpTools = privateMember(agentsPackage, agent as AnyAgent, "getMcpTools");
+  const getMcpTools = mcpToolsGetterOf(agent);
   return copyOf<A>(root, toolState, agent, () => Object.assign(Object.create(Object.getPrototypeOf(agent)), agent, {
     model: typeof agent.model === "object" ? modelOf(root, agent.model) : agent.model,
     tools: agent.tools.map((tool) => toolOf(root, tool, { owners: [tool, agent.tools, agent], toolState })),
@@ -188,7 +172,7 @@ function lastResults(input: ModelRequest["input"]): string[] {
 
 function modelOf(root: Frame, model: Model): Model {
   const identify = (r: ModelRequest) => ({
-    model, content: [r.input, r.systemInstructions, r.tools, r.outputType, String(Reflect.get(model, "_model"))], continues: lastResults(r.input), signal: r.signal,
+    model, content: [r.input, r.systemInstructions, r.tools, r.outputType, modelNameOf(model)], continues: lastResults(r.input), signal: r.signal,
   });
   return copyOf<Model>(root, undefined, model, () => ({
     supportsPromptModelSelection: model.supportsPromptModelSelection,

@@ -16,20 +16,20 @@
 
 import { once } from "node:events";
 import type { App } from "./app.js";
-import { Attempt, notesFormat } from "./tasks/attempt.js";
 import { describe } from "./core/error-text.js";
 import { TaskFailedError } from "./core/errors.js";
-import { type Performer, performerFor } from "./worker/handlers.js";
-import { isBackoff } from "./steps/history.js";
-import { MemoryCluster, type MemoryTask, type Spec } from "./memory/cluster.js";
-import { checkRetry, chooseOnNewState, retry, type RetryChoice } from "./memory/retry.js";
-import { continueRollback } from "./memory/undo.js";
 import { milliseconds, requireKnown, toJSON } from "./core/options.js";
 import { setImmediate } from "./core/real-timers.js";
 import type { Step } from "./core/step-types.js";
-import type { Declaration } from "./tasks/task.js";
 import { Scope } from "./core/timers.js";
 import type { Duration, Task, TaskState } from "./core/types.js";
+import { MemoryCluster, type MemoryTask, type Spec } from "./memory/cluster.js";
+import { checkRetry, chooseOnNewState, retry, type RetryChoice } from "./memory/retry.js";
+import { continueRollback } from "./memory/undo.js";
+import { isBackoff } from "./steps/history.js";
+import { Attempt, notesFormat } from "./tasks/attempt.js";
+import type { Declaration } from "./tasks/task.js";
+import { type Performer, performerFor } from "./worker/handlers.js";
 
 const optionNames = ["signals", "answers", "results", "within", "app"];
 const maxRuns = 1000; // of one task in one call, so that an endless workflow fails its test

@@ -3,10 +3,11 @@
 // A replay creates these variables again. Those at the top level of a file or around the handler belong to the process,
 // which other tasks share, so they are neither saved nor restored.
 
+import { entriesOf, isInstance } from "../core/shapes.js";
 import type { Variables } from "../steps/tool-state/enclosing.js";
+import type { WantedClass } from "../steps/tool-state/patch.js";
 import { factoryScopes, isShared } from "./ownership.js";
 import { namesIn, type Scope, scopesOf, sourceOf } from "./reflection.js";
-import { entriesOf } from "../core/shapes.js";
 
 export interface ToolCode {
   execute?: unknown;
@@ -111,4 +112,12 @@ function functionsOf(value: unknown): object[] {
 /** The inspector returns copies, so scopes have no identity. */
 function isSame({ variables: a }: Scope, { variables: b }: Scope): boolean {
   return a.size > 0 && a.size === b.size && [...a].every(([name, value]) => b.has(name) && Object.is(b.get(name), value));
+}
+
+/** Returns the prototype of a saved instance's class, if the tool, the handler or the class of a neighbour can name it. */
+export function findPrototype(wanted: WantedClass, neighbours: unknown[], captured: Captured): object | undefined {
+  const find = (values: unknown[]): object | undefined => Object(values.find((each) => typeof each === "function" && each.name === wanted.name)).prototype;
+  const classes = neighbours.filter((each) => each && isInstance(each)).map((each) => Object(each).constructor);
+  const aroundClasses = (): unknown[] => classes.flatMap(scopesOf).flatMap(({ variables }) => [...variables.values()]);
+  return wanted.private ? undefined : find([...classes, ...captured.visible()]) ?? find(aroundClasses());
 }

@@ -7,8 +7,8 @@
 import type { ChildProcess } from "node:child_process";
 import { subscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
-import type { Attempt } from "../tasks/attempt.js";
 import { current } from "../core/current.js";
+import type { Attempt } from "../tasks/attempt.js";
 
 interface Started {
   child: ChildProcess;

@@ -3,9 +3,9 @@
 // An object is shared if it existed before its handler first ran, or if the tools of two tasks have reached it.
 // Its age must be read before that run: afterwards, `registry.cart = cart` and `cart = registry.cart` leave the same data.
 
+import { entriesOf, maxValues } from "../core/shapes.js";
 import type { Attempt } from "../tasks/attempt.js";
 import { namesIn, type Scope, scopesOf, sourceOf } from "./reflection.js";
-import { entriesOf, maxValues } from "../core/shapes.js";
 
 const maxFunctions = 32; // that are followed from one handler
 

@@ -3,20 +3,20 @@
 import { createHash } from "node:crypto";
 import { EventEmitter, once } from "node:events";
 import { isDeepStrictEqual } from "node:util";
-import type { Attempt, Lease } from "../tasks/attempt.js";
-import { type CallOptions, Cluster, type Node } from "../transport/cluster.js";
 import { type Problem, QuorateError } from "../core/errors.js";
+import type { Step } from "../core/step-types.js";
 import { isPublish } from "../steps/history.js";
 import { questionIdentity } from "../steps/identity.js";
 import type { StepPage } from "../steps/journal.js";
+import type { Attempt, Lease } from "../tasks/attempt.js";
+import type { Settlement } from "../tasks/outcome.js";
+import { type CallOptions, Cluster, type Node } from "../transport/cluster.js";
 import { findRepeat } from "./guard.js";
 import { MemoryKey, routeKeyed } from "./keys.js";
 import { MemoryLocks, type TaskLockRequest } from "./locks.js";
 import { defaultRetries, hasDefaultPolicy, isResumedCall, maxBackoffSeconds, noteProgress, outageDelaySeconds, outageLimit, repeatedKinds, standardRetries } from "./outages.js";
 import { canRepeat, repeatUncaught, retry } from "./retry.js";
 import { nextUndo, retireUndo } from "./undo.js";
-import type { Settlement } from "../tasks/outcome.js";
-import type { Step } from "../core/step-types.js";
 
 const maxSteps = 10_000;
 const kinds = { undo: "undo", task: "child", question: "question", signal: "signal", due_in_seconds: "sleep", due_at: "sleep" } as const;

@@ -2,8 +2,8 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { QuorateError } from "../core/errors.js";
-import { newStateError, restart } from "./retry.js";
 import type { MemoryCluster, MemoryTask, Spec } from "./cluster.js";
+import { newStateError, restart } from "./retry.js";
 
 interface Mail {
   readonly name: string;

@@ -1,7 +1,7 @@
 // The test runner's copy of the cluster's rules for outages: how long a task is retried, and when its parent takes over.
 
-import { nextUndo } from "./undo.js";
 import type { MemoryTask, Spec } from "./cluster.js";
+import { nextUndo } from "./undo.js";
 
 export const defaultRetries = 3;
 const verifierRetries = 10;

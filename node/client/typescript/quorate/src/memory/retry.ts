@@ -1,10 +1,10 @@
 // The test runner's retries: which steps run again in the next attempt, and after a manual retry.
 
 import { QuorateError } from "../core/errors.js";
-import { isBackoff, isPublish } from "../steps/history.js";
-import { guard, isSend, repeatError } from "./guard.js";
-import type { MemoryTask } from "./cluster.js";
 import type { Step } from "../core/step-types.js";
+import { isBackoff, isPublish } from "../steps/history.js";
+import type { MemoryTask } from "./cluster.js";
+import { guard, isSend, repeatError } from "./guard.js";
 
 export interface RetryChoice {
   /** Runs this step or map again, and all later steps. */

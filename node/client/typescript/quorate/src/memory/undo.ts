@@ -1,7 +1,7 @@
 // The test runner's rollbacks: which undo tasks run, and which steps they undo.
 
-import type { MemoryCluster, MemoryTask, Spec } from "./cluster.js";
 import type { Step } from "../core/step-types.js";
+import type { MemoryCluster, MemoryTask, Spec } from "./cluster.js";
 
 const withoutRepeat = (name: string): string => name.replace(/~\d+$/, "");
 const undoneName = (name: string): string => withoutRepeat(name).replace(/!undo$/, "");

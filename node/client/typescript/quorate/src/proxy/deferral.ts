@@ -1,11 +1,11 @@
 // The deferral of a task that is throttled or whose credential proxy is down, and the proxy's view of a failed try.
 
-import { type Attempt, circumstancesOf } from "../tasks/attempt.js";
-import type { Node } from "../transport/cluster.js";
 import { describe } from "../core/error-text.js";
 import { NotDoneError, PermanentError, QuorateError } from "../core/errors.js";
-import { faultOf, minResetMs } from "../transport/outage.js";
+import { type Attempt, circumstancesOf } from "../tasks/attempt.js";
 import { release, type Settlement } from "../tasks/outcome.js";
+import type { Node } from "../transport/cluster.js";
+import { faultOf, minResetMs } from "../transport/outage.js";
 
 const probeMs = 2000;
 const proxyDownMs = 1000;

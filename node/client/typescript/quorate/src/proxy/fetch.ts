@@ -5,16 +5,16 @@
 
 import type { IncomingMessage } from "node:http";
 import { Readable } from "node:stream";
+import { current, frameOf } from "../core/current.js";
+import { after, Scope } from "../core/timers.js";
+import type { ProxySettings, SharedProxy } from "../core/types.js";
+import type { Frame } from "../steps/frame.js";
 import type { Attempt } from "../tasks/attempt.js";
 import type { Cluster, Node } from "../transport/cluster.js";
-import { current, frameOf } from "../core/current.js";
 import { outageStatus } from "../transport/foreign.js";
-import type { Frame } from "../steps/frame.js";
-import { after, Scope } from "../core/timers.js";
 import { ConnectError } from "../transport/tls.js";
 import { sendUntilAdmitted } from "./tool-resends.js";
 import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
-import type { ProxySettings, SharedProxy } from "../core/types.js";
 
 const taskKeyFormat = 7; // the first ledger format whose nodes all accept task keys
 const keyHeaders = ["authorization", "x-api-key", "api-key", "x-goog-api-key", "private-token"];

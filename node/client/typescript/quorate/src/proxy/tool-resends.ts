@@ -1,8 +1,8 @@
 // A limit normally ends the attempt, and the refused step runs again later. That would repeat the tool calls that the same
 // function has already made, and under a budget it might never get past them. Such a function's call waits in place.
 
-import type { Frame } from "../steps/frame.js";
 import { pause } from "../core/timers.js";
+import type { Frame } from "../steps/frame.js";
 import { waitHeader } from "./tool-waits.js";
 
 const toolRanHeader = "quorate-tool-ran";

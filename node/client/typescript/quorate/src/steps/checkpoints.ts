@@ -4,8 +4,8 @@
 // An owner is the full name of a step, or "" for the task.
 
 import type { Attempt } from "../tasks/attempt.js";
-import type { Frame } from "./frame.js";
 import { checkpointDigestOf } from "../tasks/requests.js";
+import type { Frame } from "./frame.js";
 
 const severalKey = "!checkpoints";
 

@@ -1,10 +1,10 @@
 // Traces an error to the failed steps that caused it, which decide whether another attempt can help.
 
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/errors.js";
-import { type History, paths } from "./history.js";
-import { wrapped } from "../transport/outage.js";
-import type { Settlement } from "../tasks/outcome.js";
 import type { Step } from "../core/step-types.js";
+import type { Settlement } from "../tasks/outcome.js";
+import { wrapped } from "../transport/outage.js";
+import { type History, paths } from "./history.js";
 
 const maxUncaught = 256; // names in one request
 

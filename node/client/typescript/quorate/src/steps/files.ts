@@ -1,10 +1,10 @@
 // The content of files and streams, and the upload of a file.
 
 import { PermanentError } from "../core/errors.js";
-import type { Journal } from "./journal.js";
 import { typeName } from "../core/options.js";
 import type { Step, StoredFile } from "../core/step-types.js";
 import { filePath, transferMs } from "../tasks/handle.js";
+import type { Journal } from "./journal.js";
 
 const maxFileBytes = 64 << 20;
 

@@ -1,12 +1,12 @@
 // Where code runs: in a handler, or in the function of one of its steps. A frame gives operations their names.
 
+import { typeName } from "../core/options.js";
+import type { Scope } from "../core/timers.js";
 import type { Attempt } from "../tasks/attempt.js";
 import { isPublish } from "./history.js";
 import { mapIdentity, tag } from "./identity.js";
 import { Journal } from "./journal.js";
 import { type CallKind, Names } from "./names.js";
-import { typeName } from "../core/options.js";
-import type { Scope } from "../core/timers.js";
 
 export const maxNameBytes = 256;
 const maxScopeBytes = 256;

@@ -1,7 +1,7 @@
 // The saved steps of a task, indexed for a replay, and which of its children this run has reached.
 
-import type { Step } from "../core/step-types.js";
 import { append } from "../core/lists.js";
+import type { Step } from "../core/step-types.js";
 
 /** Yields a/b/c, a/b and a. */
 export function* paths(name: string): Generator<string> {

@@ -3,9 +3,9 @@
 // JSON drops an instance's getters, so a handler that read one would go on with undefined. Their names are therefore saved
 // as the step NAME/!getters, once for all repeats and items of a name, and every run fails if it reads one of them.
 
+import type { Step } from "../core/step-types.js";
 import { type Frame, maxNameBytes } from "./frame.js";
 import { familyOf, gettersSuffix } from "./history.js";
-import type { Step } from "../core/step-types.js";
 
 const maxShapes = 32; // in one record
 const remedy = "return the fields that you need from the step's function, or restore the instance with the parse option";

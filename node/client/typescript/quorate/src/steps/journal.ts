@@ -1,19 +1,19 @@
 // The steps of one attempt's task: those that are kept, and the requests that save or open more.
 
-import { type Attempt, outageFormat } from "../tasks/attempt.js";
-import { isThrottled, longPollMs } from "../transport/cluster.js";
 import { PermanentError, QuorateError, ReleaseError } from "../core/errors.js";
+import { setImmediate } from "../core/real-timers.js";
+import type { Step } from "../core/step-types.js";
+import { type Attempt, outageFormat } from "../tasks/attempt.js";
+import { readSteps } from "../tasks/handle.js";
+import { type Settlement, UnreadableError } from "../tasks/outcome.js";
+import { Requests } from "../tasks/requests.js";
+import { isThrottled, longPollMs } from "../transport/cluster.js";
 import { Failures } from "./failures.js";
 import { History } from "./history.js";
 import { Order } from "./order.js";
 import { OutageWaits } from "./outage-waits.js";
-import { type Settlement, UnreadableError } from "../tasks/outcome.js";
-import { Requests } from "../tasks/requests.js";
-import { setImmediate } from "../core/real-timers.js";
 import type { SignalQueue } from "./signal-queue.js";
-import type { Step } from "../core/step-types.js";
 import { Waits } from "./waits.js";
-import { readSteps } from "../tasks/handle.js";
 
 export const maxStepBatch = 256;
 export const maxBatchChars = 256 << 10; // see batch.ts

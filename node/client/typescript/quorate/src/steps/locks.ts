@@ -8,14 +8,14 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { createHash } from "node:crypto";
-import type { Attempt } from "../tasks/attempt.js";
-import { longPollMs } from "../transport/cluster.js";
 import { describe } from "../core/error-text.js";
 import { QuorateError, WaitTimeoutError } from "../core/errors.js";
-import type { Frame } from "./frame.js";
-import { release } from "../tasks/outcome.js";
-import { step } from "./steps.js";
 import type { Reservation } from "../core/types.js";
+import type { Attempt } from "../tasks/attempt.js";
+import { release } from "../tasks/outcome.js";
+import { longPollMs } from "../transport/cluster.js";
+import type { Frame } from "./frame.js";
+import { step } from "./steps.js";
 
 const reservationSeconds = 24 * 3600; // the maximum for one that ends with its attempt
 const maxWaiters = 256; // in a process; further tasks return to the queue, or they would leave no room for the holder

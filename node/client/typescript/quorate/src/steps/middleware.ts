@@ -2,13 +2,13 @@
 //
 // The work never waits for the end of a hook, so a slow hook cannot delay a save or change the order of outcomes.
 
-import type { Attempt } from "../tasks/attempt.js";
 import { describe } from "../core/error-text.js";
 import type { AttemptInfo, Middleware, Outcome, StepInfo } from "../core/middleware-types.js";
-import type { Settlement } from "../tasks/outcome.js";
 import { setImmediate } from "../core/real-timers.js";
 import type { Step } from "../core/step-types.js";
 import { settles } from "../core/timers.js";
+import type { Attempt } from "../tasks/attempt.js";
+import type { Settlement } from "../tasks/outcome.js";
 import { stepErrorOf } from "../tasks/step-errors.js";
 
 export const hookEndMs = 5000; // the longest that unfinished hooks delay an attempt's outcome

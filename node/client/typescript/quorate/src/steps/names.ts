@@ -3,11 +3,11 @@
 // The names poll~2 and read/0 are positions, and a replay may make its calls in another order. A call therefore takes the
 // saved step with its own identity, and falls back to its position only if there is none. Each name is claimed at most once.
 
+import { append } from "../core/lists.js";
+import type { Step } from "../core/step-types.js";
 import { type History, paths } from "./history.js";
 import { mapIdentity, questionIdentity, tag } from "./identity.js";
 import type { Journal } from "./journal.js";
-import type { Step } from "../core/step-types.js";
-import { append } from "../core/lists.js";
 
 /** The identity of an adapter's call consists of its arguments, which a deploy may change. That of a value is explicit. */
 export type CallKind = "value" | "adapter" | "question" | "child" | "effect" | "map" | "undo";

@@ -1,25 +1,25 @@
 // Steps that others finish: children, undo tasks, sleeps, signals and questions, and races between them.
 
 import { createHash } from "node:crypto";
-import { isThrottled } from "../transport/cluster.js";
 import { requireValidator } from "../core/decode.js";
 import { describe } from "../core/error-text.js";
 import { StepError } from "../core/errors.js";
+import type { SignalsOptions } from "../core/keyed-types.js";
+import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "../core/options.js";
+import type { AskOptions, CallOptions, MapCallOptions, Parsed, Step, Validator, Wait } from "../core/step-types.js";
+import { pause } from "../core/timers.js";
+import type { Duration, Handle } from "../core/types.js";
+import { enterRace, type Entrant } from "../introspection/races.js";
+import { release } from "../tasks/outcome.js";
+import { stepErrorOf } from "../tasks/step-errors.js";
+import { Declaration } from "../tasks/task.js";
+import { isThrottled } from "../transport/cluster.js";
 import type { Frame } from "./frame.js";
 import { fingerprintOf, questionIdentity, tag } from "./identity.js";
 import { type Journal, maxBatchChars, maxStepBatch } from "./journal.js";
-import type { SignalsOptions } from "../core/keyed-types.js";
 import { differs } from "./names.js";
-import { requireKnown, seconds, submitOptionNames, toJSON, typeName } from "../core/options.js";
-import { release } from "../tasks/outcome.js";
-import { enterRace, type Entrant } from "../introspection/races.js";
 import { type Chain, Receiver, SignalQueue } from "./signal-queue.js";
-import type { AskOptions, CallOptions, MapCallOptions, Parsed, Step, Validator, Wait } from "../core/step-types.js";
 import { argument, listOf, named, outcomeOf, requireCount, saveValue, valueOf } from "./steps.js";
-import { Declaration } from "../tasks/task.js";
-import { pause } from "../core/timers.js";
-import type { Duration, Handle } from "../core/types.js";
-import { stepErrorOf } from "../tasks/step-errors.js";
 
 const callOptionNames = [...submitOptionNames.filter((name) => name !== "parent"), "detached", "parse", "outageWait"];
 const startOutageWait = "30m"; // no parent resumes a child that it does not wait for

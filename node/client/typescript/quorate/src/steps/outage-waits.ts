@@ -4,9 +4,9 @@
 // cluster's clock. A scope, which is a step or a whole map, has one such clock. Steps that fail together wait for the same
 // backoff, so that a long outage stays within the task's step limit.
 
-import type { Journal } from "./journal.js";
 import type { Step } from "../core/step-types.js";
 import { maxResetMs, minResetMs } from "../transport/outage.js";
+import type { Journal } from "./journal.js";
 
 export const maxBackoffMs = 30_000;
 const maxBackoffs = 1000; // for one outageWait; only one of more than eight hours needs longer backoffs

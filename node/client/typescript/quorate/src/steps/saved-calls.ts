@@ -1,13 +1,13 @@
 // The value of a model's or a tool's step.
 
 import { createHash } from "node:crypto";
+import type { Label } from "../adapters/common/matching.js";
+import { pack, unpack } from "../core/framework-values.js";
+import type { Step } from "../core/step-types.js";
 import type { Frame } from "./frame.js";
 import { privateMembers, splitValue } from "./private-values.js";
-import type { Step } from "../core/step-types.js";
 import { saveValue } from "./steps.js";
-import type { Label } from "../adapters/common/matching.js";
 import type { Change } from "./tool-state/timeline.js";
-import { pack, unpack } from "../core/framework-values.js";
 
 const partBytes = 384 << 10; // a larger value is split, because a step holds at most 1 MiB and a proxy may pass less
 const maxResultBytes = 16 << 20;

@@ -6,13 +6,13 @@
 //
 // The note !raced:DIGEST=N names the first wait that may swap. The waits that an older SDK has opened keep their outcomes.
 
-import { notesFormat } from "../tasks/attempt.js";
-import type { Frame } from "./frame.js";
-import { enterRace, type Entrant, isLabel, raceObservers } from "../introspection/races.js";
-import { digestOf } from "../tasks/requests.js";
 import type { Step, Validator } from "../core/step-types.js";
-import { valueOf } from "./steps.js";
 import { pause, Scope } from "../core/timers.js";
+import { enterRace, type Entrant, isLabel, raceObservers } from "../introspection/races.js";
+import { notesFormat } from "../tasks/attempt.js";
+import { digestOf } from "../tasks/requests.js";
+import type { Frame } from "./frame.js";
+import { valueOf } from "./steps.js";
 import { holdMs } from "./waits.js";
 
 export const timerMs = 2 * holdMs; // how long a replay waits for a timer of the process; a longer one is lost in a suspension

@@ -1,22 +1,22 @@
 // Steps whose values the handler computes: step, stream, file, and map over a function.
 
-import { adapterHooks } from "./adapter-hooks.js";
-import { withoutAddedFields } from "./added-fields.js";
 import { decode, requireValidator, validate } from "../core/decode.js";
 import { describe } from "../core/error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/errors.js";
+import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "../core/options.js";
+import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "../core/step-types.js";
+import { checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
+import { type Settlement, UnreadableError } from "../tasks/outcome.js";
+import { describeFully, stepErrorOf } from "../tasks/step-errors.js";
+import { type Fault, isCutOff, isRejected } from "../transport/outage.js";
+import { adapterHooks } from "./adapter-hooks.js";
+import { withoutAddedFields } from "./added-fields.js";
 import { contentTypeOf, pieces, readFile, upload } from "./files.js";
 import type { Frame, StepCode } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { guardGetters, noteInstances } from "./instances.js";
-import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "../core/options.js";
-import { type Fault, isCutOff, isRejected } from "../transport/outage.js";
-import { type Settlement, UnreadableError } from "../tasks/outcome.js";
-import { checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
-import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "../core/step-types.js";
 import { TokenSender } from "./tokens.js";
 import { Backoff, defaultRetries, defaultRetryDelayMs, runTry, type Tries } from "./tries.js";
-import { describeFully, stepErrorOf } from "../tasks/step-errors.js";
 
 export const maxStepValueBytes = 1 << 20;
 const defaultConcurrency = 8;

@@ -1,9 +1,9 @@
 // Sends the text of a streamed step to the cluster as it is produced.
 
-import type { Attempt } from "../tasks/attempt.js";
 import { describe } from "../core/error-text.js";
-import { cutHalfPair } from "./files.js";
 import { Scope, settles } from "../core/timers.js";
+import type { Attempt } from "../tasks/attempt.js";
+import { cutHalfPair } from "./files.js";
 
 const maxPieceBytes = 32 << 10;
 const lastPieceMs = 1000; // the longest that the upload delays the step; readers then get the rest from its value

@@ -2,12 +2,12 @@
 
 import { current } from "../core/current.js";
 import { timedOutMark } from "../core/error-text.js";
+import type { StepInfo } from "../core/middleware-types.js";
+import { after, pause, Scope } from "../core/timers.js";
+import { type Fault, minResetMs } from "../transport/outage.js";
 import { Frame, maxNameBytes } from "./frame.js";
 import { isBackoff } from "./history.js";
-import type { StepInfo } from "../core/middleware-types.js";
 import { isOutageWait, maxBackoffMs, type OutageWait } from "./outage-waits.js";
-import { type Fault, minResetMs } from "../transport/outage.js";
-import { after, pause, Scope } from "../core/timers.js";
 import { holdMs } from "./waits.js";
 
 export const defaultRetries = 2;

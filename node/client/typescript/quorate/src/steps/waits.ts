@@ -1,9 +1,9 @@
 // What a handler waits for, and the decision to suspend it.
 
+import { type Cancel, clearTimeout, setTimeout } from "../core/real-timers.js";
+import { failure, release, type Settlement } from "../tasks/outcome.js";
 import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
-import { failure, release, type Settlement } from "../tasks/outcome.js";
-import { type Cancel, clearTimeout, setTimeout } from "../core/real-timers.js";
 
 export const holdMs = 1000; // a handler that only waits keeps its lease this long
 

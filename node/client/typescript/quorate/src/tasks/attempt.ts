@@ -1,18 +1,18 @@
 // One attempt at a leased task: its lease clock and its stop signal.
 
-import type { Cluster, Node } from "../transport/cluster.js";
 import { describe } from "../core/error-text.js";
 import { CancelledError } from "../core/errors.js";
 import { type Skipped, skipped } from "../core/host-clock.js";
-import type { Journal, StepPage } from "../steps/journal.js";
-import type { Locks } from "../steps/locks.js";
-import { TaskLog } from "./log.js";
-import type { Hooks } from "../steps/middleware.js";
-import { type Circumstances, type Fault, faultOf, isClientError } from "../transport/outage.js";
-import type { Settlement } from "./outcome.js";
 import type { Step } from "../core/step-types.js";
 import { pause, Scope, type Signal } from "../core/timers.js";
 import type { AppOptions, Context } from "../core/types.js";
+import type { Journal, StepPage } from "../steps/journal.js";
+import type { Locks } from "../steps/locks.js";
+import type { Hooks } from "../steps/middleware.js";
+import type { Cluster, Node } from "../transport/cluster.js";
+import { type Circumstances, type Fault, faultOf, isClientError } from "../transport/outage.js";
+import { TaskLog } from "./log.js";
+import type { Settlement } from "./outcome.js";
 
 export const outageFormat = 6; // the first ledger format that accepts outages and recorded requests
 export const notesFormat = 7; // the first in which the retry of a keyed run takes no note for an effect

@@ -1,10 +1,10 @@
 // Reads a task's stream of server-sent events, and resumes it at any node.
 
-import type { Cluster } from "../transport/cluster.js";
 import { parseJSON } from "../core/decode.js";
 import { QuorateError } from "../core/errors.js";
 import type { StreamEvent } from "../core/step-types.js";
 import { after, pause, Scope } from "../core/timers.js";
+import type { Cluster } from "../transport/cluster.js";
 
 const silenceMs = 45_000; // several heartbeats
 const reconnectMs = 100;

@@ -1,21 +1,21 @@
 // A submitted task: waiting for it, reading it and sending to it.
 
 import { randomUUID } from "node:crypto";
-import type { Cluster } from "../transport/cluster.js";
 import { callerRequests, current } from "../core/current.js";
 import { decode } from "../core/decode.js";
 import { uncaughtMark } from "../core/error-text.js";
 import { OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError } from "../core/errors.js";
-import { events } from "./events.js";
-import { longPoll } from "./long-poll.js";
 import { requireKnown, seconds, toJSON } from "../core/options.js";
 import type { TaskFilter } from "../core/query-types.js";
-import { Query } from "./query.js";
 import type { Step } from "../core/step-types.js";
-import type { Handle, TaskStatus } from "../core/types.js";
-import { publishedValues } from "./values.js";
-import type { StepPage } from "../steps/journal.js";
 import type { Signal } from "../core/timers.js";
+import type { Handle, TaskStatus } from "../core/types.js";
+import type { StepPage } from "../steps/journal.js";
+import type { Cluster } from "../transport/cluster.js";
+import { events } from "./events.js";
+import { longPoll } from "./long-poll.js";
+import { Query } from "./query.js";
+import { publishedValues } from "./values.js";
 
 const taskId = /^t[0-9a-v]{26}$/;
 const pathOf = (id: string): string => `/v1/tasks/${encodeURIComponent(id)}`;

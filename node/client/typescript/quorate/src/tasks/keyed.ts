@@ -1,13 +1,13 @@
 // The handles of a key and of its messages.
 
-import type { Cluster } from "../transport/cluster.js";
 import { decode } from "../core/decode.js";
 import { WaitTimeoutError } from "../core/errors.js";
-import { handleOf, resultOf } from "./handle.js";
 import type { KeyHandle, KeyStatus, Message, WaitOptions } from "../core/keyed-types.js";
-import { longPoll } from "./long-poll.js";
 import { requireKnown, typeName } from "../core/options.js";
 import type { Handle, TaskStatus } from "../core/types.js";
+import type { Cluster } from "../transport/cluster.js";
+import { handleOf, resultOf } from "./handle.js";
+import { longPoll } from "./long-poll.js";
 import { publishedValues } from "./values.js";
 
 const maxKeyBytes = 256;

@@ -1,6 +1,6 @@
-import type { Attempt } from "./attempt.js";
 import { describe } from "../core/error-text.js";
 import { pause, Scope, settles } from "../core/timers.js";
+import type { Attempt } from "./attempt.js";
 
 const maxLogBytes = 64 << 10;
 const uploadMs = 200; // between uploads

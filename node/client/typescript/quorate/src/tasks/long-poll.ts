@@ -1,10 +1,10 @@
 // Waits for a change in the cluster, through any outage.
 
-import { type Cluster, longPollMs } from "../transport/cluster.js";
 import { current } from "../core/current.js";
 import type { WaitOptions } from "../core/keyed-types.js";
 import { milliseconds, requireKnown } from "../core/options.js";
 import { after, Scope } from "../core/timers.js";
+import { type Cluster, longPollMs } from "../transport/cluster.js";
 
 const lastReadMs = 1000; // past a wait's timeout, for the last response
 

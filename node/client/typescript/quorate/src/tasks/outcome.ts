@@ -1,10 +1,11 @@
 // Translates how a handler ended into a settlement. The cluster decides what happens next.
 
-import { type Attempt, isRelease } from "./attempt.js";
 import { describe, timedOutMark, uncaughtMark } from "../core/error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/errors.js";
 import { toJSON, typeName, UnfinishedError } from "../core/options.js";
+import { stackOf } from "../introspection/stacks.js";
 import { maxResetMs } from "../transport/outage.js";
+import { type Attempt, isRelease } from "./attempt.js";
 import { describeFully, stepCodeOf } from "./step-errors.js";
 
 export const minDelaySeconds = 0.001; // without a delay, a released best_effort task would fail
@@ -54,7 +55,7 @@ export function failure(attempt: Attempt, thrown: unknown): Settlement {
   const outage = outageOf(attempt, thrown);
   if (!reason) {
     const unexpected = thrown instanceof Error && !notDone && !(thrown instanceof PermanentError);
-    const text = outage ? error.replace(/\s+/g, " ") : (unexpected && thrown.stack) || error; // every waiting task repeats an outage
+    const text = outage ? error.replace(/\s+/g, " ") : (unexpected && stackOf(thrown)) || error; // every waiting task repeats an outage
     attempt.cluster.warn(`task ${attempt.lease.task_id} failed in attempt ${attempt.lease.attempt}: ${text}`);
     // Not in the error, which programs compare and the cluster searches for the names of steps.
     if (unexpected) attempt.log.write(`${uncaughtMark}${describeFully(thrown)}\n`);

@@ -1,9 +1,9 @@
 // Listing, counting and changing the tasks that a filter selects.
 
-import type { Cluster } from "../transport/cluster.js";
 import { milliseconds, requireKnown } from "../core/options.js";
 import type { BulkOptions, BulkResult, BulkSkip, BulkVerb, TaskFilter } from "../core/query-types.js";
 import type { TaskStatus } from "../core/types.js";
+import type { Cluster } from "../transport/cluster.js";
 
 const maxExamples = 8;
 

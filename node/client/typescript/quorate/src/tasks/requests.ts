@@ -12,9 +12,9 @@
 
 import { createHash } from "node:crypto";
 import { TaskFailedError } from "../core/errors.js";
+import { append } from "../core/lists.js";
 import type { Journal } from "../steps/journal.js";
 import { chainOf } from "../transport/outage.js";
-import { append } from "../core/lists.js";
 
 const maxPerSave = 1024;
 const replacedPrefix = "!new:";

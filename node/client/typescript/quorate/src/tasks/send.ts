@@ -1,13 +1,13 @@
 // Sends a message to a key exactly once, from a client or from a handler.
 
 import { createHash, randomUUID } from "node:crypto";
-import type { CallOptions, Cluster } from "../transport/cluster.js";
 import { current, frameOf } from "../core/current.js";
 import { describe } from "../core/error-text.js";
 import { PermanentError, QuorateError, UnavailableError } from "../core/errors.js";
 import type { Frame } from "../steps/frame.js";
-import { release } from "./outcome.js";
 import type { step as runStep } from "../steps/steps.js";
+import type { CallOptions, Cluster } from "../transport/cluster.js";
+import { release } from "./outcome.js";
 
 const throttledMs = 2000; // how long a handler retries a send, and how long it is then released
 

@@ -3,6 +3,7 @@
 import { describe, maxFieldChars, timedOutMark } from "../core/error-text.js";
 import { StepError } from "../core/errors.js";
 import type { Step } from "../core/step-types.js";
+import { framesOf } from "../introspection/stacks.js";
 import { statusOf } from "../transport/client-errors.js";
 
 const maxCauses = 8;
@@ -59,7 +60,7 @@ function restoreFields(error: StepError, json: string): void {
 export function describeFully(thrown: unknown): string {
   const causes = describe(causesOf(thrown).slice(1).map(describe).join("\n"));
   const fields = JSON.stringify(fieldsOf(thrown));
-  const frames = String(Object(thrown).stack).match(/^ +at .*/gm) ?? [];
+  const frames = framesOf(thrown);
   const stack = describe((fields === "{}" ? frames : [`    ${fields}`, ...frames]).join("\n"));
   return describe(thrown) + (causes && causeMark + causes) + (stack && stackMark + stack);
 }

@@ -1,9 +1,9 @@
 // One task to submit. A full shard offers a spare for a generated key, which is safe until an attempt may have stored the task.
 
-import type { Cluster } from "../transport/cluster.js";
 import { type Problem, QuorateError } from "../core/errors.js";
-import { isUnsuccessful } from "./requests.js";
 import type { TaskStatus } from "../core/types.js";
+import type { Cluster } from "../transport/cluster.js";
+import { isUnsuccessful } from "./requests.js";
 
 export const maxStateReads = 16; // at once
 export const maxSpareKeys = 64; // one for each shard that a cluster can have

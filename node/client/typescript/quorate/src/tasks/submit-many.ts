@@ -1,7 +1,7 @@
 // Sends many submissions, one batch after another. Each has an idempotency key, so any request can be repeated.
 
-import type { Cluster, Node } from "../transport/cluster.js";
 import { type Problem, QuorateError, UnavailableError } from "../core/errors.js";
+import type { Cluster, Node } from "../transport/cluster.js";
 import { revise, type Submission } from "./submission.js";
 
 const maxTasks = 1024; // a node's limit

@@ -1,22 +1,22 @@
 // A declared capability: its tasks' specs, its limit and its schedule.
 
 import { randomUUID } from "node:crypto";
-import type { CallOptions, Cluster } from "../transport/cluster.js";
 import { callerRequests, current } from "../core/current.js";
 import { requireValidator } from "../core/decode.js";
 import { describe } from "../core/error-text.js";
 import { type Problem, QuorateError, UnavailableError } from "../core/errors.js";
-import { handleOf, namedHandle, replayedHandle } from "./handle.js";
 import type { KeyHandle, Message } from "../core/keyed-types.js";
+import { encode, maxValueBytes, rejectInstance, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "../core/options.js";
+import type { Signal } from "../core/timers.js";
+import type { DeclaredTask, DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "../core/types.js";
+import type { CallOptions, Cluster } from "../transport/cluster.js";
+import { handleOf, namedHandle, replayedHandle } from "./handle.js";
 import { keyHandleOf, type KeyRef, messageOf, requireText } from "./keyed.js";
 import { limitFields, limitKey } from "./limits.js";
-import { encode, maxValueBytes, rejectInstance, requireKnown, seconds, specFields, submitOptionNames, taskOptionNames, toJSON, typeName } from "../core/options.js";
 import type { Requests } from "./requests.js";
 import { type RunStep, sendMessage } from "./send.js";
 import { clearUnsuccessful, maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
 import { failAll, submitAll } from "./submit-many.js";
-import type { Signal } from "../core/timers.js";
-import type { DeclaredTask, DeclareOptions, Handle, Limit, SubmitManyOptions, SubmitOptions, TaskOptions } from "../core/types.js";
 
 const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input"];
 

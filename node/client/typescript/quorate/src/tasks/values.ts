@@ -1,12 +1,12 @@
 // Reads the values that a task, or the runs of a key, have published.
 
 import { isDeepStrictEqual } from "node:util";
-import type { Cluster } from "../transport/cluster.js";
 import { decode } from "../core/decode.js";
 import { WaitTimeoutError } from "../core/errors.js";
 import type { PublishedValues, WaitOptions } from "../core/keyed-types.js";
-import { longPoll } from "./long-poll.js";
 import { toJSON } from "../core/options.js";
+import type { Cluster } from "../transport/cluster.js";
+import { longPoll } from "./long-poll.js";
 
 interface Page {
   values: Record<string, unknown> | null;

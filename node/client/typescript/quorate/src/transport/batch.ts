@@ -1,8 +1,8 @@
 // Combines the requests of many tasks into one, without a delay of its own.
 
-import type { Cluster } from "./cluster.js";
 import { type Problem, QuorateError } from "../core/errors.js";
 import { setImmediate } from "../core/real-timers.js";
+import type { Cluster } from "./cluster.js";
 
 const maxItems = 256;
 const maxChars = 256 << 10; // at three bytes a character, below nginx's default limit of 1 MB

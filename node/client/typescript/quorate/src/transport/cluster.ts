@@ -2,20 +2,20 @@
 
 import http from "node:http";
 import type { Duplex } from "node:stream";
-import { Batcher } from "./batch.js";
 import type { Settings } from "../core/config.js";
 import { current } from "../core/current.js";
 import { parseJSON } from "../core/decode.js";
-import { Dialer } from "./dial.js";
 import { type Problem, QuorateError, UnavailableError } from "../core/errors.js";
+import { after, pause, Scope, type Signal } from "../core/timers.js";
+import type { Logger } from "../core/types.js";
+import type { StepPage } from "../steps/journal.js";
+import { Batcher } from "./batch.js";
+import { Dialer } from "./dial.js";
 import { leaseOperation, nodeFields, outageStatus, requestId, retryOf } from "./foreign.js";
 import { withoutBrackets } from "./forward-proxy.js";
-import type { StepPage } from "../steps/journal.js";
 import { Pacer } from "./pacer.js";
-import { after, pause, Scope, type Signal } from "../core/timers.js";
 import { ConnectError, Trust, UntrustedError } from "./tls.js";
 import { TokenSource } from "./token-source.js";
-import type { Logger } from "../core/types.js";
 
 export const longPollMs = 20_000; // well below the read timeout of common proxies
 const responseMs = 15_000; // in addition to a long poll's wait

@@ -3,8 +3,9 @@
 // HTTP clients are no dependencies, so their errors are recognized by fields and names.
 
 import { STATUS_CODES } from "node:http";
-import { isBrokenCall, isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 import { CancelledError, NotDoneError, PermanentError, ReleaseError, TaskFailedError, UnavailableError } from "../core/errors.js";
+import { hasModelClientFrame } from "../introspection/stacks.js";
+import { isBrokenCall, isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 
 export const minResetMs = 1000; // a shorter Retry-After is left to the ordinary backoff
 export const maxResetMs = 60_000; // the longest one that a step waits for, and its longest wait while no step succeeds
@@ -13,7 +14,7 @@ const maxErrors = 16; // of the causes that are examined
 const maxTextChars = 4 << 10;
 const tooLarge = /(request|prompt|input)( is)?[ _]too[ _](large|long)|long context/i;
 const statusInText = /\b(?:HTTP|status|responded with)(?: code| error)?[ :=]+([45]\d\d)\b/i;
-const modelClientFrame = /node_modules[\\/](ai|@ai-sdk)[\\/]|\bpostToApi\b/; // the AI SDK throws the bare reason of its signal
+
 const failedConnectCodes = new Set<unknown>([
   "ECONNREFUSED", "ENOTFOUND", "EAI_AGAIN", "EHOSTUNREACH", "EHOSTDOWN", "ENETUNREACH", "ENETDOWN", "UND_ERR_CONNECT_TIMEOUT", "ERR_SOCKET_CONNECTION_TIMEOUT",
 ]);
@@ -202,5 +203,5 @@ function isFromModelClient(thrown: unknown): boolean {
   const error = Object(thrown);
   if (modelErrors.has(error) || /^(APIConnectionTimeoutError|APIUserAbortError|APIConnectionError)$/.test(error.constructor?.name)) return true;
   if (/^AI_/.test(error.name)) return true;
-  return thrown instanceof DOMException && (/ timeout of \d+ms exceeded$/.test(thrown.message) || modelClientFrame.test(thrown.stack ?? ""));
+  return thrown instanceof DOMException && (/ timeout of \d+ms exceeded$/.test(thrown.message) || hasModelClientFrame(thrown));
 }

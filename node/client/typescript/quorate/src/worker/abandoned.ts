@@ -5,9 +5,9 @@
 // the worker takes no tasks. If none of them returns for `hungMs`, it stops with HungHandlersError. The other SDKs have
 // the same rules.
 
-import type { Cluster } from "../transport/cluster.js";
 import { HungHandlersError } from "../core/errors.js";
 import { pause, Scope, settles, type Signal } from "../core/timers.js";
+import type { Cluster } from "../transport/cluster.js";
 
 const spare = 32;
 const hungMs = 60_000;

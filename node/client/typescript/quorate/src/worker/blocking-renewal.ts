@@ -3,10 +3,10 @@
 
 import { existsSync } from "node:fs";
 import { Worker as Thread } from "node:worker_threads";
-import { type Attempt, reasons } from "../tasks/attempt.js";
 import type { Settings } from "../core/config.js";
 import { describe } from "../core/error-text.js";
 import { skipped } from "../core/host-clock.js";
+import { type Attempt, reasons } from "../tasks/attempt.js";
 
 const threadFile = "renewal-thread.js"; // a bundler would copy the file of a literal URL, but not its imports
 

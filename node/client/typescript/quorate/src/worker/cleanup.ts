@@ -3,13 +3,13 @@
 // JavaScript cannot run a pending function's `finally` without also running its `catch`, which would take a wait for a
 // failure. A suspension therefore runs neither, and a handler registers its cleanup with t.defer.
 
-import type { Attempt } from "../tasks/attempt.js";
 import { current } from "../core/current.js";
 import { describe } from "../core/error-text.js";
 import { PermanentError } from "../core/errors.js";
-import { Frame } from "../steps/frame.js";
 import { typeName } from "../core/options.js";
 import { Scope, settles } from "../core/timers.js";
+import { Frame } from "../steps/frame.js";
+import type { Attempt } from "../tasks/attempt.js";
 
 export const cleanupMs = 10_000; // the longest that one function delays the others and the attempt's outcome
 

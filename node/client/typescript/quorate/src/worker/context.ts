@@ -1,23 +1,23 @@
 import { randomUUID } from "node:crypto";
 import { format } from "node:util";
-import { type Attempt, reasons } from "../tasks/attempt.js";
-import { Checkpoints } from "../steps/checkpoints.js";
-import { defer } from "./cleanup.js";
-import { longPollMs } from "../transport/cluster.js";
+import { frameOf } from "../core/current.js";
 import { describe } from "../core/error-text.js";
 import { PermanentError, QuorateError, UnavailableError } from "../core/errors.js";
+import { milliseconds, requireKnown, seconds, toJSON } from "../core/options.js";
+import type { Steps } from "../core/step-types.js";
+import { Scope } from "../core/timers.js";
+import type { Context, Duration, HandoffOptions, Reservation, Resource } from "../core/types.js";
+import { proxyOf } from "../proxy/fetch.js";
+import { throwIfSuspended } from "../proxy/tool-waits.js";
+import { Checkpoints } from "../steps/checkpoints.js";
 import type { Frame } from "../steps/frame.js";
 import { Locks } from "../steps/locks.js";
 import { ask, call as callTask, continueWith, first, mapTask, publish, signal as waitForSignal, signals, sleep, start, undo } from "../steps/operations.js";
-import { milliseconds, requireKnown, seconds, toJSON } from "../core/options.js";
-import { proxyOf } from "../proxy/fetch.js";
-import type { Steps } from "../core/step-types.js";
 import { file, mapFunction, step, stream } from "../steps/steps.js";
+import { type Attempt, reasons } from "../tasks/attempt.js";
 import { Declaration } from "../tasks/task.js";
-import { Scope } from "../core/timers.js";
-import { throwIfSuspended } from "../proxy/tool-waits.js";
-import type { Context, Duration, HandoffOptions, Reservation, Resource } from "../core/types.js";
-import { frameOf } from "../core/current.js";
+import { longPollMs } from "../transport/cluster.js";
+import { defer } from "./cleanup.js";
 
 const receiverMs = 10_000; // how long an offer waits for a receiver to exist
 const handoffLayer = 4; // its retryable errors mean that there is no receiver

@@ -1,8 +1,8 @@
 // Stores the options of a worker's handlers in the cluster, which applies them for every submitter.
 
-import type { Cluster } from "../transport/cluster.js";
 import { QuorateError, UnavailableError } from "../core/errors.js";
 import { pause, type Signal } from "../core/timers.js";
+import type { Cluster } from "../transport/cluster.js";
 
 const outageRetryMs = 200;
 const upgradeRetryMs = 5000;

@@ -1,26 +1,27 @@
 // Adapts the functions of tasks, effects and verifiers to the worker.
 
-import { adapterHooks } from "../steps/adapter-hooks.js";
-import type { Attempt } from "../tasks/attempt.js";
-import { stopEarlierProcesses, trackProcesses, warnOfLeftProcess } from "../introspection/child-processes.js";
-import { cleanUp } from "./cleanup.js";
-import { contextOf } from "./context.js";
 import { current } from "../core/current.js";
 import { decode } from "../core/decode.js";
 import { describe } from "../core/error-text.js";
 import { NotDoneError, PermanentError, ReleaseError } from "../core/errors.js";
+import { typeName } from "../core/options.js";
+import type { Validator } from "../core/step-types.js";
+import { settles } from "../core/timers.js";
+import type { EffectFunction, Handler, Task } from "../core/types.js";
+import { stopEarlierProcesses, trackProcesses, warnOfLeftProcess } from "../introspection/child-processes.js";
+import { readsArguments } from "../introspection/handler-source.js";
+import { observeRaces } from "../introspection/races.js";
+import { deferral } from "../proxy/deferral.js";
+import { adapterHooks } from "../steps/adapter-hooks.js";
 import { Frame } from "../steps/frame.js";
 import { familyOf } from "../steps/history.js";
 import type { Journal } from "../steps/journal.js";
 import { Hooks } from "../steps/middleware.js";
 import { warnOfUnmatchedUndos } from "../steps/operations.js";
-import { typeName } from "../core/options.js";
+import type { Attempt } from "../tasks/attempt.js";
 import { failure, type Settlement, success } from "../tasks/outcome.js";
-import { deferral } from "../proxy/deferral.js";
-import { observeRaces } from "../introspection/races.js";
-import type { Validator } from "../core/step-types.js";
-import { settles } from "../core/timers.js";
-import type { EffectFunction, Handler, Task } from "../core/types.js";
+import { cleanUp } from "./cleanup.js";
+import { contextOf } from "./context.js";
 
 /** Performs an attempt. It never throws. */
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
@@ -138,7 +139,7 @@ function noteUncaught({ journal, protocol3, isEffect }: Attempt, thrown: unknown
 function withContext(handler: EffectFunction<unknown, unknown>): Handler<unknown, unknown> {
   requireFunction(handler);
   if (handler.length === 1) return (_, input) => (handler as (input: unknown) => unknown)(input);
-  if (handler.length === 0 && /^[^(]*\(\s*\.\.\.|^(?![^{]*=>)[^]*\barguments\b/.test(String(handler))) {
+  if (handler.length === 0 && readsArguments(handler)) {
     throw new TypeError("the function declares no parameters but reads its arguments, so it is unclear whether it takes the context; pass (input) => … or (t, input) => …");
   }
   return handler as Handler<unknown, unknown>;

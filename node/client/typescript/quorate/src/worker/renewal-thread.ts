@@ -1,8 +1,8 @@
 // The thread that blocking-renewal.ts starts.
 
 import { workerData } from "node:worker_threads";
-import { answers, type RenewalRequest } from "./blocking-renewal.js";
 import { Cluster } from "../transport/cluster.js";
+import { answers, type RenewalRequest } from "./blocking-renewal.js";
 
 const { settings, path, claim, answer } = workerData as RenewalRequest;
 try {

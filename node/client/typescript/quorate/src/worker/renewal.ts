@@ -1,10 +1,10 @@
 // One renewal of a set of leases. It tries node after node until each lease is acknowledged, rejected or expired.
 
-import { type Attempt, reasons } from "../tasks/attempt.js";
-import type { Cluster, Node } from "../transport/cluster.js";
 import { type Problem, QuorateError } from "../core/errors.js";
 import { type Skipped, skipped } from "../core/host-clock.js";
 import { pause, Scope, type Signal } from "../core/timers.js";
+import { type Attempt, reasons } from "../tasks/attempt.js";
+import type { Cluster, Node } from "../transport/cluster.js";
 
 const hedgeMs = { min: 50, max: 500 }; // before the next node is tried
 const hedgeSliceMs = 50;

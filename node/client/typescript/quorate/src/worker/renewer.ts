@@ -1,9 +1,9 @@
 // Decides when a worker renews its leases and reports their starts, so that they share one timer and one request.
 
+import type { Signal } from "../core/timers.js";
 import type { Attempt } from "../tasks/attempt.js";
 import type { Cluster } from "../transport/cluster.js";
 import { Renewal } from "./renewal.js";
-import type { Signal } from "../core/timers.js";
 
 const renewMs = 1000; // at most between renewals, which also detect a cancellation
 

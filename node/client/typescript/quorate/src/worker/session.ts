@@ -3,8 +3,8 @@
 // A silent connection may still work in the other direction, where its close would pass for the worker's exit. It therefore
 // stays open until its successor has delivered an event.
 
-import type { Cluster, Node } from "../transport/cluster.js";
 import { after, pause, Scope, type Signal } from "../core/timers.js";
+import type { Cluster, Node } from "../transport/cluster.js";
 
 const silenceMs = 15_000; // three pings
 const retryMs = 200;

@@ -1,20 +1,20 @@
 // The worker: leases tasks for free slots, supervises their handlers and reports the outcomes.
 // It uses only HTTP/1.1 requests, which any reverse proxy passes.
 
-import { Abandoned } from "./abandoned.js";
-import { Attempt, type Extensions, isRelease, type Lease, reasons } from "../tasks/attempt.js";
-import { Batcher } from "../transport/batch.js";
-import { renewBlocking } from "./blocking-renewal.js";
-import type { Cluster } from "../transport/cluster.js";
-import { declareHandlers } from "./declare.js";
 import { describe } from "../core/error-text.js";
 import { QuorateError, ReleaseError } from "../core/errors.js";
-import { type Performer, performerFor } from "./handlers.js";
 import { skipped } from "../core/host-clock.js";
+import { pause, Scope, settles, type Signal } from "../core/timers.js";
+import { Attempt, type Extensions, isRelease, type Lease, reasons } from "../tasks/attempt.js";
 import { failure, minDelaySeconds, type Settlement, withoutResult } from "../tasks/outcome.js";
+import { Batcher } from "../transport/batch.js";
+import type { Cluster } from "../transport/cluster.js";
+import { Abandoned } from "./abandoned.js";
+import { renewBlocking } from "./blocking-renewal.js";
+import { declareHandlers } from "./declare.js";
+import { type Performer, performerFor } from "./handlers.js";
 import { Renewer } from "./renewer.js";
 import { Session } from "./session.js";
-import { pause, Scope, settles, type Signal } from "../core/timers.js";
 
 export const maxHeld = 1024; // tasks, including those whose handlers wait, but not abandoned ones; also the limit of a batch of renewals
 const maxNamed = 8; // tasks in the message of a stopping worker

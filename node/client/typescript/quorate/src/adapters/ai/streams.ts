@@ -4,9 +4,9 @@
 // as in `text || fallback`, so only a function that returns the incomplete text fails.
 
 import * as sdk from "ai";
+import { frameOf } from "../../core/current.js";
 import type { Frame } from "../../steps/frame.js";
 import { failures } from "../common/calls.js";
-import { frameOf } from "../../core/current.js";
 
 const streams = new WeakMap<Frame, { text: string; error?: unknown }[]>();
 

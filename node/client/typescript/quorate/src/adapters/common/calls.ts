@@ -32,18 +32,18 @@
 import { current } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
 import { PermanentError, ReleaseError } from "../../core/errors.js";
-import { Frame } from "../../steps/frame.js";
-import { release } from "../../tasks/outcome.js";
-import { checkInterruption, deferral } from "../../proxy/deferral.js";
 import type { Step } from "../../core/step-types.js";
-import { noteOutage, saveError } from "../../steps/steps.js";
-import { Backoff, defaultRetryDelayMs, runTry, type Tries } from "../../steps/tries.js";
 import type { Context } from "../../core/types.js";
-import { matcherOf } from "./matching.js";
+import { checkInterruption, deferral } from "../../proxy/deferral.js";
+import { Frame } from "../../steps/frame.js";
 import { kept, type Outcome, save } from "../../steps/saved-calls.js";
-import type { Change } from "../../steps/tool-state/timeline.js";
+import { noteOutage, saveError } from "../../steps/steps.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
+import type { Change } from "../../steps/tool-state/timeline.js";
+import { Backoff, defaultRetryDelayMs, runTry, type Tries } from "../../steps/tries.js";
+import { release } from "../../tasks/outcome.js";
 import { describeFully } from "../../tasks/step-errors.js";
+import { matcherOf } from "./matching.js";
 
 export const adapterTries: Tries = { retries: 0, explicit: false, delayMs: 4 * defaultRetryDelayMs }; // the ordinary retries are the framework's
 

@@ -4,11 +4,11 @@
 // gaps. A step's value therefore has a label, by which the same call finds it again. A call whose request has changed, as
 // after a deploy, takes its step by position. Steps of older SDKs have no label, and names.ts matches them.
 
+import { append } from "../../core/lists.js";
+import { pause } from "../../core/timers.js";
 import type { Frame } from "../../steps/frame.js";
 import { fingerprintOf, tag } from "../../steps/identity.js";
 import { differs } from "../../steps/names.js";
-import { pause } from "../../core/timers.js";
-import { append } from "../../core/lists.js";
 
 const maxPeers = 64; // in one label
 const ownerWaitMs = 500; // before a changed call takes a step that a slower run may still ask for

@@ -1,16 +1,16 @@
 // Model calls as steps. calls.ts has the rules.
 
+import { frameOf } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
+import { pack } from "../../core/framework-values.js";
 import type { Frame } from "../../steps/frame.js";
 import { fingerprintOf } from "../../steps/identity.js";
-import { faultOf, modelErrors } from "../../transport/outage.js";
+import { digest, save } from "../../steps/saved-calls.js";
 import { saveValue } from "../../steps/steps.js";
 import { TokenSender } from "../../steps/tokens.js";
+import { faultOf, modelErrors } from "../../transport/outage.js";
 import { adapterTries, callSignal, type Failed, failures, keepFailure, noteFailure, perform, type Policy, replayFailedTry } from "./calls.js";
 import { matcherOf } from "./matching.js";
-import { digest, save } from "../../steps/saved-calls.js";
-import { pack } from "../../core/framework-values.js";
-import { frameOf } from "../../core/current.js";
 
 const maxPaidRepeats = 2; // with a task's four attempts, a broken stream is paid for six times
 

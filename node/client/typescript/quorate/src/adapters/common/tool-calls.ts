@@ -1,17 +1,17 @@
 // Tool calls as steps. calls.ts has the rules.
 
+import { frameOf } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
 import { PermanentError, ReleaseError, StepError } from "../../core/errors.js";
-import type { Frame } from "../../steps/frame.js";
-import { failure } from "../../tasks/outcome.js";
 import { awaitingTool } from "../../proxy/tool-waits.js";
-import { Backoff, type Tries } from "../../steps/tries.js";
-import { adapterTries, type Failed, keepFailure, noteFailure, perform, type Policy, replayFailedTry } from "./calls.js";
-import { matcherOf } from "./matching.js";
-import { pausedSuffix, stateOf, type ToolData } from "../../steps/tool-state/restore.js";
+import type { Frame } from "../../steps/frame.js";
 import { digest, type Outcome, save } from "../../steps/saved-calls.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
-import { frameOf } from "../../core/current.js";
+import { pausedSuffix, stateOf, type ToolData } from "../../steps/tool-state/restore.js";
+import { Backoff, type Tries } from "../../steps/tries.js";
+import { failure } from "../../tasks/outcome.js";
+import { adapterTries, type Failed, keepFailure, noteFailure, perform, type Policy, replayFailedTry } from "./calls.js";
+import { matcherOf } from "./matching.js";
 
 export interface ToolCall {
   id: string;

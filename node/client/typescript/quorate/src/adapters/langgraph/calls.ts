@@ -13,13 +13,14 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { randomUUID } from "node:crypto";
 import type { LangGraphRunnableConfig, StateSnapshot } from "@langchain/langgraph";
 import type { SerializerProtocol } from "@langchain/langgraph-checkpoint";
+import { frameOf } from "../../core/current.js";
 import { PermanentError } from "../../core/errors.js";
+import { overrideMethods } from "../../introspection/langgraph-internals.js";
 import type { Frame } from "../../steps/frame.js";
+import { digest, kept, save } from "../../steps/saved-calls.js";
+import { restoreFinishedTools } from "../../steps/tool-state/restore.js";
 import { callingRoot, callSignal } from "../common/calls.js";
 import { watchingThread } from "./retries.js";
-import { restoreFinishedTools } from "../../steps/tool-state/restore.js";
-import { digest, kept, save } from "../../steps/saved-calls.js";
-import { frameOf } from "../../core/current.js";
 
 export const callLabel = "quorate_call";
 export const runningCall = new AsyncLocalStorage<string>();
@@ -40,18 +41,12 @@ interface Graph extends Settings {
   checkpointer: { serde: SerializerProtocol };
 }
 
-/** Gives the graph a subclass, so that copies such as those of withConfig are durable too. */
 export function makeDurable(graph: object): void {
-  const Base = graph.constructor as new () => object;
-  const { prototype } = class extends Base {};
-  for (const method of methods) {
-    Reflect.set(prototype, method, function (this: Graph, ...args: unknown[]) {
-      const original = (name: Method, ...rest: unknown[]) => Reflect.apply(Base.prototype[name], this, rest) as Promise<never>;
-      const root = callingRoot();
-      return root && !runningCall.getStore() ? new Call(root, this, original, method, args).asStep() : original(method, ...args);
-    });
-  }
-  Object.setPrototypeOf(graph, prototype);
+  overrideMethods(graph, methods, (method, inherited) => function (this: Graph, ...args: unknown[]) {
+    const original = (name: Method, ...rest: unknown[]) => Reflect.apply(inherited[name], this, rest) as Promise<never>;
+    const root = callingRoot();
+    return root && !runningCall.getStore() ? new Call(root, this, original, method, args).asStep() : original(method, ...args);
+  });
 }
 
 class Call {

@@ -4,9 +4,9 @@
 // Each checkpoint and write therefore names the latest step that has changed the state. A retry always deletes the latest steps.
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { Attempt } from "../../tasks/attempt.js";
 import type { Frame } from "../../steps/frame.js";
 import { holdsChanges, stateMarker } from "../../steps/saved-calls.js";
+import type { Attempt } from "../../tasks/attempt.js";
 
 export interface LatestChange {
   task: string;

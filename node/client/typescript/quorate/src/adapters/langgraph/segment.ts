@@ -1,10 +1,10 @@
 // One task whose steps store part of a LangGraph thread. thread.ts describes the layout.
 
 import { randomUUID } from "node:crypto";
-import type { Cluster } from "../../transport/cluster.js";
 import { current } from "../../core/current.js";
 import { QuorateError } from "../../core/errors.js";
 import type { TaskState, TaskStatus } from "../../core/types.js";
+import type { Cluster } from "../../transport/cluster.js";
 
 const requestBytes = 768 << 10; // below the default request limit of nginx
 const requestSteps = 256;

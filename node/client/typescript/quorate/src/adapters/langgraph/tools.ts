@@ -1,24 +1,23 @@
 // Makes LangChain tools durable steps. `ToolNode` would hand an outage to the model, and it checkpoints parallel tools only together.
 
 import { MemorySaver } from "@langchain/langgraph-checkpoint";
-import type { Frame } from "../../steps/frame.js";
-import { requireKnown } from "../../core/options.js";
-import { callingRoot } from "../common/calls.js";
-import { declareState, type ToolStateOption } from "../../steps/tool-state/named.js";
-import { graphPackage, privateMember, warnIfUntested } from "../../introspection/private-members.js";
-import { digest, kept, save } from "../../steps/saved-calls.js";
-import { callTool, endAttempt, endsRun } from "../common/tool-calls.js";
 import { frameOf } from "../../core/current.js";
+import { requireKnown } from "../../core/options.js";
+import { type NodeConfig, requireInterruptCounter, withInterruptPositions } from "../../introspection/langgraph-internals.js";
+import { graphPackage, warnIfUntested } from "../../introspection/private-members.js";
+import type { Frame } from "../../steps/frame.js";
+import { digest, kept, save } from "../../steps/saved-calls.js";
+import { declareState, type ToolStateOption } from "../../steps/tool-state/named.js";
+import { callingRoot } from "../common/calls.js";
+import { callTool, endAttempt, endsRun } from "../common/tool-calls.js";
 
 interface Tool {
   name: string;
   invoke(input: never, config?: never): Promise<unknown>;
 }
 
-interface Config {
+interface Config extends NodeConfig {
   signal?: AbortSignal;
-  metadata?: { langgraph_step?: number };
-  configurable?: { checkpoint_ns?: string; __pregel_scratchpad?: { interruptCounter: number } };
 }
 
 /** LangGraph gives a node's answers to its `interrupt` calls by position. A tool must keep its positions when it is tried
@@ -27,26 +26,14 @@ class InterruptPositions {
   private readonly taken: number[] = [];
 
   constructor(private readonly frame: Frame, private readonly callId: string, private readonly config?: Config) {
-    const isInGraph = config?.metadata?.langgraph_step !== undefined && config.configurable?.checkpoint_ns !== undefined;
-    if (isInGraph) privateMember(graphPackage, privateMember(graphPackage, config.configurable ?? {}, "__pregel_scratchpad"), "interruptCounter");
+    requireInterruptCounter(config);
   }
 
   configForTry(): Config | undefined {
-    const shared = this.config?.configurable?.__pregel_scratchpad;
-    if (!shared) return this.config;
-    let last = -1;
-    const scratchpad = new Proxy(shared, {
-      get: (_, key) => (key === "interruptCounter" ? this.taken[last] ?? -1 : Reflect.get(shared, key)),
-      set: (_, key, value) => {
-        if (key !== "interruptCounter") return Reflect.set(shared, key, value);
-        for (last++; this.taken.length <= last;) {
-          const owner = kept(this.frame, this.nameOf(++shared.interruptCounter));
-          if (!owner || Object(owner).result === this.callId) this.taken.push(shared.interruptCounter);
-        }
-        return true;
-      },
+    return withInterruptPositions(this.config, this.taken, (position) => {
+      const owner = kept(this.frame, this.nameOf(position));
+      return !owner || Object(owner).result === this.callId;
     });
-    return { ...this.config, configurable: { ...this.config?.configurable, __pregel_scratchpad: scratchpad } };
   }
 
   async save(): Promise<void> {

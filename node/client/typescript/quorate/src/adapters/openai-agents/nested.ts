@@ -4,37 +4,18 @@
 // frame, and wait in the process. A tool's result is saved as `!tool:HASH` unless the frame has started a step meanwhile,
 // because skipping such a tool would change the numbers of repeated names.
 
-import { AsyncLocalStorage } from "node:async_hooks";
-import { Agent, type Tool } from "@openai/agents";
+import { pause } from "../../core/timers.js";
 import type { Frame } from "../../steps/frame.js";
 import { maxBackoffMs } from "../../steps/outage-waits.js";
-import { pause } from "../../core/timers.js";
-import { adapterTries } from "../common/calls.js";
-import { agentsPackage, privateMember } from "../../introspection/private-members.js";
-import { stateOf } from "../../steps/tool-state/restore.js";
 import { digest, kept, save } from "../../steps/saved-calls.js";
-import { type ToolCall, warnOfOutage } from "../common/tool-calls.js";
-import type { Change } from "../../steps/tool-state/timeline.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
+import { stateOf } from "../../steps/tool-state/restore.js";
+import type { Change } from "../../steps/tool-state/timeline.js";
+import { adapterTries } from "../common/calls.js";
+import { type ToolCall, warnOfOutage } from "../common/tool-calls.js";
 
-const wrapping = new AsyncLocalStorage<(tool: Tool) => Tool>();
 /** The names of the calls so far, because a provider may repeat an ID. */
 const claimed = new WeakMap<Frame, Set<string>>();
-let isInstalled = false;
-
-/** Wraps the tools of the agents that `run` starts. `asTool` gives no access to its agent, so this extends the class. */
-export function withNestedTools<T>(wrap: (tool: Tool) => Tool, run: () => T): T {
-  if (!isInstalled) {
-    const getAllTools = privateMember(agentsPackage, Agent.prototype, "getAllTools");
-    isInstalled = true;
-    Agent.prototype.getAllTools = function (...args) {
-      const wrapper = wrapping.getStore();
-      const tools = getAllTools.apply(this, args);
-      return wrapper ? tools.then((list) => list.map(wrapper)) : tools;
-    };
-  }
-  return wrapping.run(wrap, run);
-}
 
 function claim(frame: Frame, call: ToolCall): string {
   const names = claimed.get(frame) ?? new Set();

@@ -4,11 +4,11 @@
 // creates is empty in a replay, and gets its items again. A persistent one already has them.
 
 import type { AgentInputItem, Session } from "@openai/agents";
+import { frameOf } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
 import type { Frame } from "../../steps/frame.js";
 import { fingerprintOf } from "../../steps/identity.js";
 import { adapterTries, perform } from "../common/calls.js";
-import { frameOf } from "../../core/current.js";
 
 /** In the order of their first use, because a session's own ID may be random. */
 const wrappers = new WeakMap<Frame, Map<Session, Session>>();

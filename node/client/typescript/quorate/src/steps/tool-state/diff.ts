@@ -1,10 +1,10 @@
 // Describes the difference between two snapshots as a patch, which patch.ts applies in a replay.
 
+import { pack } from "../../core/framework-values.js";
+import { isAtom, isInstance, type Kind } from "../../core/shapes.js";
 import { fingerprintOf } from "../identity.js";
 import { containersIn, digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
 import { type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
-import { pack } from "../../core/framework-values.js";
-import { isAtom, isInstance, type Kind } from "../../core/shapes.js";
 
 /** Patches are stored in steps, so their format is frozen. */
 export type Patch = Assignment | { remove: true } | { up: number } | Edit;

@@ -1,9 +1,9 @@
 // Relates a tool's changes to the variables of the steps around its run, because a replay skips a finished step with its tools.
 
-import type { Frame, StepCode } from "../frame.js";
-import type { Edit } from "./diff.js";
 import { pack, unpack } from "../../core/framework-values.js";
 import { entriesOf, isAtom, kindOf } from "../../core/shapes.js";
+import type { Frame, StepCode } from "../frame.js";
+import type { Edit } from "./diff.js";
 
 const maxSearched = 10_000; // values in the variables of one step
 

@@ -6,17 +6,17 @@
 
 import { AsyncLocalStorage } from "node:async_hooks";
 import { current, frameOf } from "../../core/current.js";
-import type { Frame } from "../frame.js";
 import { typeName } from "../../core/options.js";
+import { entriesOf, isInstance, kindOf } from "../../core/shapes.js";
+import type { Frame } from "../frame.js";
+import { holdsChanges, kept } from "../saved-calls.js";
 import { Differ, type Edit, membersOf } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
+import type { ToolLog } from "./log.js";
 import { containersIn } from "./origins.js";
 import { Patcher, type Restoration, type WantedClass } from "./patch.js";
-import { holdsChanges, kept } from "../saved-calls.js";
 import { type Snapshot, Snapshots } from "./snapshot.js";
 import { type Change, timelineOf } from "./timeline.js";
-import type { ToolLog } from "./log.js";
-import { entriesOf, isInstance, kindOf } from "../../core/shapes.js";
 
 export interface ToolStateOption {
   /** The object that tools change. A replay restores their changes to it, and to nothing else. Pass {} if they change nothing. */

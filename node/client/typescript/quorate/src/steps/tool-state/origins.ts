@@ -3,11 +3,11 @@
 // The origin of a field is its value just before a tool first changes it in an attempt. Later changes, by tools or by the
 // handler, do not affect it. A patch has the origin's digest, and a replay compares that with its own origin.
 
+import { unpack } from "../../core/framework-values.js";
+import { isAtom, kindOf } from "../../core/shapes.js";
 import { fingerprintOf } from "../identity.js";
 import type { Patch } from "./diff.js";
 import type { Snapshot } from "./snapshot.js";
-import { unpack } from "../../core/framework-values.js";
-import { isAtom, kindOf } from "../../core/shapes.js";
 
 /** The key under which a list is its own field. */
 export const listKey = Symbol("list");

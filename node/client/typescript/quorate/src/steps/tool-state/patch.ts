@@ -3,11 +3,11 @@
 // The data usually is as the tool found it. It differs if a parallel tool was interrupted and has yet to repeat its own
 // changes. An appended item is then still appended, and a sum still grows by the same amount.
 
+import { unpack } from "../../core/framework-values.js";
+import { type Kind, kindOf } from "../../core/shapes.js";
 import { type Assignment, type Edit, itemFingerprint, noteWritten, type Patch, wasWritten } from "./diff.js";
 import { type Expected, listKey, type Origins } from "./origins.js";
 import { type PrivateFields, type Snapshot, snapshotOf } from "./snapshot.js";
-import { unpack } from "../../core/framework-values.js";
-import { type Kind, kindOf } from "../../core/shapes.js";
 
 type Fingerprint = (item: unknown) => string;
 export type WantedClass = NonNullable<Edit["class"]>;

@@ -6,14 +6,15 @@
 import { AsyncResource } from "node:async_hooks";
 import { current } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
+import { entriesOf, kindOf } from "../../core/shapes.js";
+import { hasHooks } from "../../introspection/async-hooks.js";
 import type { Frame } from "../frame.js";
+import { ToolLog } from "./log.js";
 import { inheriting, NamedState } from "./named.js";
 import { tick } from "./origins.js";
 import type { Search } from "./search.js";
 import type { Snapshot } from "./snapshot.js";
-import { type Change, exclusively, hasHooks, onSwitch, type Recorder, type Timeline, timelineOf } from "./timeline.js";
-import { ToolLog } from "./log.js";
-import { entriesOf, kindOf } from "../../core/shapes.js";
+import { type Change, exclusively, onSwitch, type Recorder, type Timeline, timelineOf } from "./timeline.js";
 
 type Snapshots = Map<string, Snapshot>;
 

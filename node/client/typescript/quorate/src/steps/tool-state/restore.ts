@@ -1,19 +1,19 @@
 // Chooses the data of a tool call, prepares a replay for the saved changes, and restores those inside the steps that it skips.
 
-import { adapterHooks } from "../adapter-hooks.js";
+import { frameOf } from "../../core/current.js";
+import type { Step } from "../../core/step-types.js";
+import { noteProcessState } from "../../introspection/ownership.js";
 import type { Attempt } from "../../tasks/attempt.js";
+import { adapterHooks } from "../adapter-hooks.js";
 import type { Frame, StepCode } from "../frame.js";
 import { fingerprintOf } from "../identity.js";
-import type { Step } from "../../core/step-types.js";
+import { kept, stateMarker } from "../saved-calls.js";
 import type { Patches } from "./enclosing.js";
 import { inheritedState } from "./named.js";
-import { noteProcessState } from "../../introspection/ownership.js";
-import { kept, stateMarker } from "../saved-calls.js";
+import { ToolState } from "./recorder.js";
 import { assignmentsOf, retriedFrame, Search } from "./search.js";
 import { snapshotOf } from "./snapshot.js";
 import { type Change, type Edits, timelineOf } from "./timeline.js";
-import { ToolState } from "./recorder.js";
-import { frameOf } from "../../core/current.js";
 
 export interface ToolData {
   name: string;

@@ -2,19 +2,18 @@
 //
 // Released programs depend on this search. It is a guess, so add no case to it.
 
+import { Captured, findPrototype, type ToolCode, variablesAround } from "../../introspection/captured.js";
+import { isShared, seenAt } from "../../introspection/ownership.js";
+import { type Accessor, accessorsOfCallers, canReflect, inspectedFields } from "../../introspection/reflection.js";
 import type { Attempt } from "../../tasks/attempt.js";
 import type { Frame, StepCode } from "../frame.js";
-import { Captured, type ToolCode, variablesAround } from "../../introspection/captured.js";
 import { Differ, type Edit, holderOf, type Patch } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
+import { ToolLog } from "./log.js";
 import { digestOf, hasDigest, now } from "./origins.js";
-import { isShared, seenAt } from "../../introspection/ownership.js";
-import { Patcher, type Restoration, type WantedClass } from "./patch.js";
-import { type Accessor, accessorsOfCallers, canReflect, inspectedFields, scopesOf } from "../../introspection/reflection.js";
+import { Patcher, type Restoration } from "./patch.js";
 import { type Snapshot, snapshotOf, Snapshots } from "./snapshot.js";
 import { type Change, type Edits, timelineOf } from "./timeline.js";
-import { ToolLog } from "./log.js";
-import { isInstance } from "../../core/shapes.js";
 
 export interface SearchedTool extends ToolCode {
   name: string;
@@ -230,11 +229,4 @@ export class Search {
     if (this.tool.skipped) return variablesOfStep(this.tool.skipped);
     return new Map([[contextName, this.tool.context], ...this.captured.read()]);
   }
-}
-
-function findPrototype(wanted: WantedClass, neighbours: unknown[], captured: Captured): object | undefined {
-  const find = (values: unknown[]): object | undefined => Object(values.find((each) => typeof each === "function" && each.name === wanted.name)).prototype;
-  const classes = neighbours.filter((each) => each && isInstance(each)).map((each) => Object(each).constructor);
-  const aroundClasses = (): unknown[] => classes.flatMap(scopesOf).flatMap(({ variables }) => [...variables.values()]);
-  return wanted.private ? undefined : find([...classes, ...captured.visible()]) ?? find(aroundClasses());
 }

@@ -1,8 +1,8 @@
 // A copy of the data that a tool can change. Taking it calls no getter.
 
 import { types } from "node:util";
-import { type ClientNote, savedPartOf, stampOfRest } from "./clients.js";
 import { isClient, isNeverEntered, type Kind, kindOf, maxValues, publicFieldsOf } from "../../core/shapes.js";
+import { type ClientNote, savedPartOf, stampOfRest } from "./clients.js";
 
 /** Once a tool call has compared this many values, it watches only small variables. */
 const maxCompared = 5_000_000;

@@ -4,17 +4,14 @@
 // An async hook tells when control passes between them, and the data is compared at those points. The hook is enabled
 // only while a tool with such data runs.
 
-import { type AsyncHook, createHook, executionAsyncResource } from "node:async_hooks";
+import type { AsyncHook } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
-import { types } from "node:util";
-import type { Attempt } from "../../tasks/attempt.js";
 import { current } from "../../core/current.js";
+import { createSwitchHook, hasHooks } from "../../introspection/async-hooks.js";
+import type { Attempt } from "../../tasks/attempt.js";
 import type { Frame } from "../frame.js";
 import type { Patches } from "./enclosing.js";
 import { Origins, tick } from "./origins.js";
-
-/** Bun and Deno accept async hooks and promise hooks, but do not call them. */
-export const hasHooks = !("bun" in process.versions || "deno" in process.versions);
 
 export interface Edits {
   patches: Patches;
@@ -62,7 +59,7 @@ export class Timeline {
     if (this.recording.has(recorder)) return;
     this.recording.add(recorder);
     if (recordings++ > 0 || !hasHooks) return;
-    hook ??= createHook({ before: () => onSwitch(!types.isPromise(executionAsyncResource())) });
+    hook ??= createSwitchHook(onSwitch);
     hook.enable();
   }
 
