@@ -104,6 +104,7 @@ func runPythonSuite(t *testing.T, binary, dir string) {
 // runTypeScriptSuite compiles the current SDK into a released project, whose tests import ../dist.
 func runTypeScriptSuite(t *testing.T, binary, project string) {
 	compileTypeScriptSDK(t, checkout, filepath.Join(project, "dist"))
+	renamePrivateTypeScriptModules(t, project)
 	argv := slices.Concat([]string{"node", "--test"}, filesOf(t, project+"/test/*.test.mjs"))
 	run(t, project, []string{"QUORATE_BINARY=" + binary, "HOME=" + t.TempDir()}, argv...)
 }
