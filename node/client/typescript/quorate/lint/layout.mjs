@@ -1,0 +1,50 @@
+// Applies the rules of folders.mjs and introspection.mjs to a source tree. It has no list of exempt files.
+
+import { readdirSync, readFileSync } from "node:fs";
+import { join, posix, sep } from "node:path";
+import ts from "typescript";
+import { importProblem, placementProblem } from "./folders.mjs";
+import { IntrospectionRule } from "./introspection.mjs";
+
+const root = "/src/"; // of the files in the compiler's view
+
+/** Returns the text of each file by its path in the directory. */
+export function readTree(directory) {
+  const paths = readdirSync(directory, { recursive: true }).filter((path) => /\.([cm]?[jt]sx?|md)$/.test(path));
+  return new Map(paths.map((path) => [path.replaceAll(sep, "/"), readFileSync(join(directory, path), "utf8")]));
+}
+
+/** The program has no other packages, which keeps the check fast and independent of the frameworks. */
+function programOf(paths, files) {
+  const options = { strict: true, allowJs: true, target: ts.ScriptTarget.ES2022, lib: ["lib.es2022.d.ts"], types: [] };
+  const host = ts.createCompilerHost(options, true);
+  host.readFile = (name) => (name.startsWith(root) ? files.get(name.slice(root.length)) : ts.sys.readFile(name));
+  host.resolveModuleNameLiterals = (names, importer) => names.map(({ text }) => {
+    const resolvedFileName = posix.join(posix.dirname(importer), text.replace(/\.js$/, ".ts"));
+    return { resolvedModule: text.startsWith(".") ? { resolvedFileName, extension: ts.Extension.Ts } : undefined };
+  });
+  return ts.createProgram(paths.map((path) => root + path), options, host);
+}
+
+/** Returns each problem as "PATH:LINE: TEXT". */
+export function layoutProblems(files) {
+  const paths = [...files.keys()].filter((path) => !path.endsWith(".md"));
+  const program = programOf(paths, files);
+  const introspection = new IntrospectionRule(program.getTypeChecker());
+  const problems = [];
+  for (const path of paths) {
+    const source = program.getSourceFile(root + path);
+    const report = (position, problem) => {
+      if (problem) problems.push(`${path}:${source.getLineAndCharacterOfPosition(position).line + 1}: ${problem}`);
+    };
+    const visit = (node) => {
+      const inspection = path.startsWith("introspection/") ? undefined : introspection.problem(node);
+      const problem = importProblem(path, node) ?? (inspection && `${inspection}; use an explicit form, or move the code to introspection`);
+      if (problem) report(node.getStart(), problem);
+      ts.forEachChild(node, visit);
+    };
+    report(0, placementProblem(path, files));
+    ts.forEachChild(source, visit);
+  }
+  return problems;
+}
