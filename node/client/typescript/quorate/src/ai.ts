@@ -6,7 +6,7 @@
 // - A tool that yields preliminary results passes on only its last one.
 // - Embeddings and images are not wrapped. Call them inside `t.step`.
 //
-// calls.ts lists the steps, and the rules that the adapters share.
+// adapters/common/calls.ts lists the steps, and the rules that the adapters share.
 
 import { gateway, type LanguageModel, type LanguageModelMiddleware, type ToolSet, wrapLanguageModel } from "ai";
 import { asError, watchStream } from "./adapters/ai/streams.js";

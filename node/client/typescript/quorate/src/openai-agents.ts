@@ -12,7 +12,7 @@
 // - Sandbox agents fail the task.
 // - A replayed stream has the text and the final response, but not the provider's raw events.
 //
-// calls.ts lists the steps, and the rules that the adapters share.
+// adapters/common/calls.ts lists the steps, and the rules that the adapters share.
 
 import {
   type Agent, type AgentInputItem, type FunctionTool, Handoff, type Model, type ModelRequest, type NonStreamRunOptions, type RunConfig, Runner,

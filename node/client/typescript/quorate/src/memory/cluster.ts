@@ -104,7 +104,7 @@ export class MemoryTask {
   code?: string;
   codeSince = 0;
   restarted = false;
-  /** See memory-guard.ts. */
+  /** See guard.ts. */
   guarded = false;
   /** What its latest retry does if its key has another state. */
   onNewState: "restart" | "refuse" | "ignore" | "repeat" = "restart";

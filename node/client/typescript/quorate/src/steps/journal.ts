@@ -16,7 +16,7 @@ import type { SignalQueue } from "./signal-queue.js";
 import { Waits } from "./waits.js";
 
 export const maxStepBatch = 256;
-export const maxBatchChars = 256 << 10; // see batch.ts
+export const maxBatchChars = 256 << 10; // see transport/batch.ts
 const leaseErrors = ["stale_lease", "task_finished", "task_not_found"];
 
 export interface StepPage {

@@ -10,7 +10,7 @@
 // - `model/text`, `model~2/text`, …: The text of a streamed response. Readers of the task's token stream get it
 //   as it arrives.
 // - `tool/CALL_ID`: A tool's result, or the error that the model was given. An ID of more than 64 characters is
-//   hashed. The value also has the tool's changes to `toolState`; see tool-state.ts.
+//   hashed. The value also has the tool's changes to `toolState`; see steps/tool-state.
 // - `tool/CALL_ID/NAME`: A step, question, sleep or child inside that tool. Answer a tool's question `manager`
 //   as `tool/CALL_ID/manager`.
 // - `model/!failed3`, `model/!error3`: The third try of a call has failed, and the handler has started a step of its own.

@@ -2,7 +2,7 @@
 //
 // All calls of a frame share the names `model`, `model~2`, …. A replay may make them in another order, and a crash leaves
 // gaps. A step's value therefore has a label, by which the same call finds it again. A call whose request has changed, as
-// after a deploy, takes its step by position. Steps of older SDKs have no label, and names.ts matches them.
+// after a deploy, takes its step by position. Steps of older SDKs have no label, and steps/names.ts matches them.
 
 import { append } from "../../core/lists.js";
 import { pause } from "../../core/timers.js";

@@ -1,6 +1,6 @@
 // Records the changes that one tool call makes, and restores them in a replay.
 //
-// The data is the toolState that the program has named (named-state.ts). For a program without that option, it is what
+// The data is the toolState that the program has named (named.ts). For a program without that option, it is what
 // the search finds (search.ts). timeline.ts decides when the tool is the author of a change.
 
 import { AsyncResource } from "node:async_hooks";
