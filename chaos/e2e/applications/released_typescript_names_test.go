@@ -14,7 +14,7 @@ var movedTypeScriptModules = map[string]string{
 	"attempt":       "tasks/attempt",
 	"cleanup":       "worker/cleanup",
 	"cluster":       "transport/cluster",
-	"code":          "introspection/code-digest",
+	"code":          "introspection/source-text",
 	"config":        "core/config",
 	"context":       "worker/context",
 	"decode":        "core/decode",

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { codeDigest } from "../dist/introspection/code-digest.js";
+import { codeDigest } from "../dist/introspection/source-text.js";
 import { App, NotDoneError, PermanentError } from "../dist/index.js";
 import { runTask } from "../dist/testing.js";
 import { binary, startCluster } from "./cluster.mjs";

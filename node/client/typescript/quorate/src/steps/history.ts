@@ -1,6 +1,5 @@
 // The saved steps of a task, indexed for a replay, and which of its children this run has reached.
 
-import { append } from "../core/lists.js";
 import type { Step } from "../core/step-types.js";
 
 /** Yields a/b/c, a/b and a. */
@@ -15,6 +14,12 @@ export const isPublish = (name: string): boolean => /(^|\/)!publish:/.test(name)
 
 /** Returns the name that the repeats of a step and the items of a map share. */
 export const familyOf = (name: string): string => name.replace(/[~/]\d+(?=$|[~/])/g, "");
+
+export function append<T>(lists: Map<string, T[]>, key: string, item: T): void {
+  const list = lists.get(key);
+  if (list) list.push(item);
+  else lists.set(key, [item]);
+}
 
 export class History {
   readonly steps = new Map<string, Step>();

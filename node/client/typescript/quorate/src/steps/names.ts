@@ -3,9 +3,8 @@
 // The names poll~2 and read/0 are positions, and a replay may make its calls in another order. A call therefore takes the
 // saved step with its own identity, and falls back to its position only if there is none. Each name is claimed at most once.
 
-import { append } from "../core/lists.js";
 import type { Step } from "../core/step-types.js";
-import { type History, paths } from "./history.js";
+import { append, type History, paths } from "./history.js";
 import { mapIdentity, questionIdentity, tag } from "./identity.js";
 import type { Journal } from "./journal.js";
 

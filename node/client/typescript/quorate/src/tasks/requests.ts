@@ -12,7 +12,6 @@
 
 import { createHash } from "node:crypto";
 import { TaskFailedError } from "../core/errors.js";
-import { append } from "../core/lists.js";
 import type { Journal } from "../steps/journal.js";
 import { chainOf } from "../transport/outage.js";
 
@@ -66,7 +65,8 @@ export class Requests {
   private load(key: string, outcome: string): void {
     if (key.startsWith(replacedPrefix)) this.replacements.set(key.slice(replacedPrefix.length), outcome);
     else if (key.startsWith("!")) return;
-    else append(this.saved, key, outcome);
+    else if (this.saved.has(key)) this.saved.get(key)?.push(outcome);
+    else this.saved.set(key, [outcome]);
     this.recent.add(outcome);
   }
 

@@ -4,9 +4,9 @@
 // gaps. A step's value therefore has a label, by which the same call finds it again. A call whose request has changed, as
 // after a deploy, takes its step by position. Steps of older SDKs have no label, and steps/names.ts matches them.
 
-import { append } from "../../core/lists.js";
 import { pause } from "../../core/timers.js";
 import type { Frame } from "../../steps/frame.js";
+import { append } from "../../steps/history.js";
 import { fingerprintOf, tag } from "../../steps/identity.js";
 import { differs } from "../../steps/names.js";
 

@@ -1,4 +1,4 @@
-// The digest of a worker's code, by which a replay knows whether other code has saved a step.
+// Reads the source text of handlers and of the program's files. By its digest, a replay knows whether other code has saved a step.
 
 import { createHash } from "node:crypto";
 import { readFileSync, realpathSync, statSync } from "node:fs";
@@ -31,4 +31,13 @@ function readModule(path: string): { source: string; directory: string } | undef
     }
   }
   return undefined;
+}
+
+export function handlerSource(handler: unknown): string {
+  return String(handler);
+}
+
+/** Returns whether the function has a rest parameter, or uses `arguments`. Its length counts neither. */
+export function readsArguments(handler: object): boolean {
+  return /^[^(]*\(\s*\.\.\.|^(?![^{]*=>)[^]*\barguments\b/.test(String(handler));
 }
