@@ -19,7 +19,10 @@ ADAPTERS = "_adapters"
 TOP = "the top"  # it may import anything
 TOP_MODULES = ("", "_app", "langgraph", "openai_agents", "testing")
 # Stored values contain the names of these modules, so they cannot move into the folders to which they belong.
-PINNED = {"_errors": "_core", "_records": "_core", "_query": "_core", "_context": "_worker"}
+PINNED = {
+    **dict.fromkeys(("_effects", "_errors", "_middleware", "_outages", "_query", "_records", "_rules"), "_core"),
+    "_context": "_worker",
+}
 
 
 def read_sources() -> Sources:

@@ -98,6 +98,7 @@ Outside strict mode
 from ._app import App
 from ._context import AsyncContext, Context, Handoff, Reservation
 from ._core.options import CallOptions, Duration, MapOptions, StepOptions, SubmitManyOptions, SubmitOptions, TaskOptions
+from ._effects import Verdict
 from ._errors import (
     Cancelled,
     ConfigError,
@@ -115,14 +116,13 @@ from ._errors import (
     UnavailableError,
     WaitTimeoutError,
 )
+from ._middleware import AttemptInfo, Middleware, StepInfo
 from ._proxy.settings import Proxy, SharedProxy
 from ._query import BulkResult
 from ._records import Event, File, Step, Ticket
-from ._steps.middleware import AttemptInfo, Middleware, StepInfo
+from ._rules import Limit
 from ._tasks.keyed import KeyHandle, Message
-from ._tasks.rules import Limit
 from ._tasks.task import Handle, Task
-from ._worker.effects import Verdict
 
 __all__ = [
     "App",

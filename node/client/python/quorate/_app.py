@@ -15,19 +15,21 @@ from typing import Any, Literal, Protocol, TypeVar, Unpack, overload
 from ._context import AsyncContext, Context
 from ._core.config import log, resolve
 from ._core.options import Duration, TaskOptions, seconds
+from ._effects import Verdict
 from ._errors import HungHandlersError
 from ._introspection.closures import is_async
 from ._introspection.code_digest import code_digest
 from ._introspection.process_exit import bound_exit
+from ._middleware import Middleware
 from ._proxy.settings import SharedProxy
 from ._query import BulkResult
-from ._steps.middleware import Middleware
+from ._rules import Limit
 from ._tasks.attempt import block, bridge
 from ._tasks.query import Bulk, BulkVerb, FilterValue, count_tasks, list_tasks
-from ._tasks.rules import Limit, put_rule
+from ._tasks.rules import put_rule
 from ._tasks.task import Handle, Task
 from ._transport.link import Link, io_loop, start
-from ._worker.effects import EffectHandler, RollbackHandler, Verdict, VerifyHandler
+from ._worker.effects import EffectHandler, RollbackHandler, VerifyHandler
 from ._worker.handler import Handler, KeyedHandler
 from ._worker.worker import MAX_HELD, Worker, WorkerOptions
 

@@ -11,7 +11,7 @@ from urllib.parse import quote, unquote
 from ._core.options import Duration, seconds
 
 if TYPE_CHECKING:
-    from ._transport.outages import Outage
+    from ._outages import Outage
 
 MAX_ERROR_CHARS = 1000  # fits the 4 KiB that a node keeps
 MAX_STEP_ERROR_BYTES = 4000

@@ -1,5 +1,6 @@
 """The SDK's layout keeps stored values readable, and its checks reject what they should. The tests need no cluster."""
 
+import pickle
 import sys
 import unittest
 from pathlib import Path
@@ -27,9 +28,16 @@ class StoredNames(unittest.TestCase):
             "quorate._records": ["Event", "File", "Step", "Ticket"],
             "quorate._context": ["Handoff", "Reservation"],
             "quorate._query": ["BulkResult"],
+            "quorate._rules": ["Limit"],
+            "quorate._effects": ["Verdict"],
+            "quorate._middleware": ["AttemptInfo", "StepInfo"],
         }.items():
             for name in names:
                 self.assertEqual(getattr(quorate, name).__module__, module, name)
+
+    def test_an_outage_in_a_pickle_of_an_earlier_release_loads(self) -> None:
+        stored = b"\x80\x02cquorate._outages\nOutage\n)\x81}X\x05\x00\x00\x00resetK\x07sb."
+        self.assertEqual(pickle.loads(stored).reset, 7)
 
 
 class Imports(unittest.TestCase):

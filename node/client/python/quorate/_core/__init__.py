@@ -10,8 +10,14 @@ Files:
     blocking    runs a coroutine without an event loop, or a function on a new thread
     host_clock  measures how long the host was suspended
 
-The errors (../_errors.py), the records Step, File, Event and Ticket (../_records.py) and BulkResult (../_query.py) belong to
-this folder too.
+These classes belong to this folder too. Their files are at the top, because stored values contain their modules' names:
+    ../_errors      the errors
+    ../_records     Step, File, Event and Ticket
+    ../_query       BulkResult
+    ../_rules       Limit
+    ../_effects     Verdict
+    ../_middleware  Middleware, AttemptInfo and StepInfo
+    ../_outages     the Outage in a StepError
 
 It imports no other folder.
 """

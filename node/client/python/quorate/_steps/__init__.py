@@ -17,7 +17,7 @@ Files:
     content       uploads the text of t.stream and the bytes of t.file
     locks         t.reserve's reservations, and their replay
     checkpoints   the format of the checkpoints of a task and its steps
-    middleware    Middleware, the hooks around attempts and steps
+    middleware    calls the hooks of Middleware around attempts and steps
     runners       waits and calls user code, blocking or with asyncio
     plain_values  warns that a step's value has lost its class
     tool_state/   saves and restores the changes that an agent's tools make to the handler's data

@@ -14,8 +14,9 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from .._core.frames import Frame, promise
+from .._outages import Outage
 from .._tasks.attempt import Attempt
-from .._transport.outages import MAX_RESET_SECONDS, Outage
+from .._transport.outages import MAX_RESET_SECONDS
 from .history import BACKOFF, Json, scope_of
 from .operations import MAX_NAME_BYTES, MAX_STEPS, Operations
 from .runners import AsyncRunner, BlockingRunner

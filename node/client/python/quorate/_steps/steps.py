@@ -47,11 +47,11 @@ from .._errors import (
 from .._introspection import type_hints
 from .._introspection.closures import is_async
 from .._introspection.lineage import clock
+from .._outages import Outage
 from .._records import File
 from .._tasks.attempt import THROTTLED_SECONDS, YIELDED, Attempt
 from .._tasks.keyed import Send, new_message_id
 from .._tasks.task import Task
-from .._transport.outages import Outage
 from . import identity as _identity
 from .content import MAX_STEP_BYTES, FileContent, TextStream, feed
 from .ending import Ending

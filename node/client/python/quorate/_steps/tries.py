@@ -22,10 +22,10 @@ from .._errors import (
     describe_in_full,
 )
 from .._introspection.tracebacks import program_stack
+from .._outages import Outage
 from .._tasks.attempt import TRY_TIMED_OUT, Attempt
 from .._transport.link import start
 from .._transport.outages import (
-    Outage,
     is_client_error,
     is_cut_off,
     is_paid_stream,

@@ -1,8 +1,9 @@
 """Finds the failed steps behind an error that has ended a handler or a step's function."""
 
 from .._errors import NotDoneError, PermanentError, ReleaseError, StepError
+from .._outages import Outage
 from .._tasks.attempt import Attempt
-from .._transport.outages import Outage, longest
+from .._transport.outages import longest
 
 
 class Uncaught:

@@ -10,7 +10,7 @@ Files:
     events       reads and resumes a task's stream of server-sent events
     long_poll    waits for a change in the cluster
     query        lists, counts and changes the tasks that a filter selects
-    rules        Limit, and the limits, schedules and options that a declaration stores in the cluster
+    rules        the limits, schedules and options that a declaration stores in the cluster
     attempt      one attempt at a leased task: its lease clock, its stop signal and the upload of its log
 
 attempt is here, and not in _worker, because the submissions, proxy calls and steps of a handler all need it.

@@ -18,14 +18,15 @@ from .._core.config import log
 from .._core.frames import enclosing, expiries
 from .._core.host_clock import Offsets, read_offsets, skipped_since
 from .._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
+from .._outages import Outage
 from .._transport.cluster import Cluster, Node, handler_task
 from .._transport.link import io_loop, start
-from .._transport.outages import Classifier, Outage, ask_classifier, outage_of, rate_limit
+from .._transport.outages import Classifier, ask_classifier, outage_of, rate_limit
 from .requests import Requests
 
 if TYPE_CHECKING:
+    from .._middleware import Middleware
     from .._steps.locks import Locks
-    from .._steps.middleware import Middleware
     from .._steps.steps import Steps
 
 T = TypeVar("T")

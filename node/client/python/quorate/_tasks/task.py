@@ -14,6 +14,7 @@ from .._core.config import log
 from .._core.options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
 from .._errors import UNCAUGHT_MARK, OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from .._records import Event, Step, Ticket
+from .._rules import Limit
 from .._transport import idempotency_keys as _keys
 from .._transport.cluster import Node, Raw
 from .._transport.link import Link, start
@@ -24,7 +25,7 @@ from .keyed import KeyHandle, Message, Send
 from .long_poll import LongPoll
 from .query import list_tasks
 from .requests import UNRECORDED, UNSUCCESSFUL_STATES, Request
-from .rules import Limit, put_rule
+from .rules import put_rule
 from .submissions import Submissions, must_replace
 from .values import PublishedValues
 

@@ -29,6 +29,7 @@ from .._errors import (
     describe,
 )
 from .._introspection.tracebacks import is_raised_by_network, was_raised_in
+from .._outages import Outage
 from .client_errors import code_of, is_client_outage, is_database_error
 
 MAX_RESET_SECONDS = 60  # the longest Retry-After that a step or a task waits for by default, except an uncaught 429's
@@ -49,11 +50,6 @@ _CONNECTION_ERRORS = _TIMEOUTS | {
     *("ClientConnectionError", "ClientPayloadError", "APIConnectionError"),  # aiohttp, OpenAI and Anthropic
 }
 _INVALID_REQUESTS = {"UnsupportedProtocol", "LocalProtocolError", "InvalidURL"}  # model clients wrap them as connection errors
-
-
-@dataclass(frozen=True)
-class Outage:
-    reset: float = 0  # the seconds of Retry-After, if they exceed one
 
 
 @dataclass(frozen=True)

@@ -3,24 +3,16 @@
 import asyncio
 import concurrent.futures
 from collections.abc import Callable
-from dataclasses import dataclass
-from typing import Any, Literal
+from typing import Any
 
 from .._context import AsyncContext
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
+from .._effects import Verdict
 from .._errors import NotDoneError, PermanentError
 from .._tasks.attempt import Attempt
 from .._tasks.task import Task
 from .handler import Handler, Settlement
-
-
-@dataclass(frozen=True)
-class Verdict:
-    """A verifier's finding. If the effect happened, `result` becomes its result."""
-
-    happened: bool | Literal["partial"]
-    result: object = None
 
 
 class RollbackHandler(Handler):

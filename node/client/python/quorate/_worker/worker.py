@@ -15,7 +15,7 @@ from urllib.parse import quote
 
 from .._core.config import log
 from .._errors import Cancelled, HungHandlersError, QuorateError, ReleaseError
-from .._steps.middleware import Middleware
+from .._middleware import Middleware
 from .._steps.store import all_done
 from .._tasks.attempt import HANDED_OFF, STOPPED, SUSPENDED, TIMED_OUT, YIELDED, Attempt
 from .._tasks.rules import declare
