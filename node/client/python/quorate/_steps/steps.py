@@ -7,12 +7,13 @@ in place of doing the work again. For example, after a crash, t.step("draft", as
 Invariants:
 
 - An operation returns its outcome as it was saved, so the first run sees the same value as a replay.
-- A saved step has a fingerprint of its arguments. A replay uses it to match calls with the same name, and to notice
-  changed code.
-- Concurrent operations deliver their outcomes in the order in which the cluster saved them; see `_turn`.
+- A step that runs a function or a child task has a fingerprint of its input. A replay uses it to match calls with the
+  same name, and to notice changed input.
+- Concurrent operations of one function deliver their outcomes in the saved order, within the limits in order.py.
 
-A Frame is one operation in progress, and `frame.names.prefix` is empty unless it is nested in another step. After a
-retry or a change of code, the cluster marks saved children as "unreached" until the handler requests them again.
+A Frame is one operation in progress, and `frame.names.prefix` is empty unless it is nested in another step. An undo is a
+saved task that reverses a step if the workflow fails. A saved child is "unreached" if a retry has rewound it, or changed
+code has not come to it. Its outcome is kept, but does not count until the handler requests it again.
 """
 
 import asyncio
@@ -79,7 +80,7 @@ class Steps:
         self._runner = BlockingRunner(attempt, owner) if blocking else AsyncRunner(attempt, owner, self._store)
         self.is_blocking = blocking
         self._runs: Counter[str] = Counter()  # how often each streamed step has run
-        # The steps that call effects. A handler that saw one fail after it has happened might, for example, charge again.
+        # The steps that call effects. An unreadable result of one is fatal, since a handler that caught it might charge again.
         self._effects: set[str] = set()
         self._displaced: dict[tuple[str, str], Json] = {}  # the undos that wait for a free step; see _undo_to_save
         self._waiting_calls: set[str] = set()  # the names, as the handler wrote them, of the calls with an outage_wait
@@ -328,9 +329,9 @@ class Steps:
     def _undo_to_save(self, frame: Frame, child: Json) -> Json:
         """Returns the undo to save under this frame's name, so that a replay in another order loses none.
 
-        Undos with the same name get steps by position, and the cluster does not replace one that is saved. For example,
-        the first run saves undo A in step 1. A replay declares B and then A. B finds A in step 1, so it is kept in
-        _displaced under A's fingerprint. When A arrives at step 2, it is saved already, so B is saved there instead.
+        Undos with the same name get steps by position, and the cluster replaces a saved one at the handler's top level
+        only if it is unreached. For example, the first run saves undo A in step 1. A replay declares B and then A. B finds A
+        in step 1, so it is kept in _displaced under A's fingerprint. When A arrives at step 2, B is saved there instead.
         """
         with self._store.lock:
             kept = self._store.known.get(frame.name)
@@ -537,7 +538,7 @@ class Steps:
             await self._turn(frame)
 
     async def send(self, send: Send[Any]) -> str:
-        """Saves a random idempotency key before it sends, so that a crash does not send the message twice.
+        """Unless the caller gives an idempotency key, saves a random one first, so that a crash does not send twice.
 
         A key that was derived from the step's name would not do, because the names repeat after continue_with.
 
@@ -564,7 +565,8 @@ class Steps:
     async def _post(self, send: Send[Any], idempotency_key: str) -> Json:
         """Sends a message, and returns the fields of its step. Only a final rejection fails the step.
 
-        If the mailbox is full, the task is released to wait. The task that empties the mailbox may need this worker's slot.
+        If the mailbox is full, a repeatable task is released to wait, because the task that empties the mailbox may need
+        this worker's slot. Any other task tries again in place.
         """
         while True:
             try:
@@ -593,10 +595,10 @@ class Steps:
             return self._value(frame.name, hint or Any)
 
     def _is_reworded(self, frame: Frame, kept: Json, question: Json) -> bool:
-        """Returns whether the question's text differs from the saved one, so that it must be sent to the cluster again.
+        """Returns whether the question's text or addressee has changed, so that the cluster must judge if it is the saved one.
 
-        The cluster decides whether the saved answer still applies. If the question has another identity or addressee, or
-        the cluster is too old to decide, this ends the attempt with step_differs.
+        With an explicit identity, the text is ignored, and another identity or addressee ends the attempt with step_differs.
+        So does any change if the cluster is too old to judge.
         """
         saved = kept.get("question") or question  # erasing a task's data removes the saved text
         if frame.fingerprint and kept.get("fingerprint", "").startswith(_identity.TAG):
@@ -674,7 +676,8 @@ class Steps:
                 self._leave(branch)
                 withdrawn += waits
         request = self.operations.request(frame, value=winner.frames[0].name)
-        # If the winner has failed, the race's duration shows that the race began first, and so is no reaction; see _note_losers.
+        # The cluster derives a step's start from its duration. If the winner has failed and may be retried, that shows that
+        # the race began before the failure, and so is no reaction to it; see _note_losers.
         if self._store.known.get(request["value"], {}).get("retryable"):
             request["took_seconds"] = time.monotonic() - began
         await self.operations.save(request, withdrawn=withdrawn)
@@ -749,7 +752,7 @@ class Steps:
         await self._turn(frame)
 
     async def _turn(self, frame: Frame) -> None:
-        """Waits until the outcomes that were saved earlier are delivered, so that a race has the same winner in every run."""
+        """Waits until the outcomes that were saved earlier are delivered, so that a replay keeps a race's winner."""
         with self._store.lock:
             granted = self._store.order.request(frame)
         if granted:
@@ -797,7 +800,7 @@ class Steps:
             raise error
         value = self._store.known[name].get("value")
         frame = enclosing.get()
-        if frame and frame.names.prefix:  # another try of the enclosing step reads it again
+        if frame and frame.names.prefix:  # the caller may modify it, and another try of the enclosing step reads it again
             value = copy.deepcopy(value)
         try:
             return _codec.read(hint, value, "its value", self._attempt.strict)

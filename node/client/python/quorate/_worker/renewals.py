@@ -14,12 +14,12 @@ from .._tasks.attempt import LEASE_LOST, Attempt
 from .._transport.cluster import Cluster, Node
 from .._transport.pacing import Background, wait_for_node
 
-RENEW_SECONDS = 1.0  # the longest time between two renewals of a lease
+RENEW_SECONDS = 1.0  # the longest pause between a renewal and the next request
 # If a node is silent for a twelfth of the shortest lease, within these bounds, the next node is asked as well.
 MIN_HEDGE_SECONDS = 0.05
 MAX_HEDGE_SECONDS = 0.5
-# A node holds its response to a batch for up to 1 s if one shard is slow. A shorter lease than this could expire
-# meanwhile, so a retry renews it in a request of its own.
+# If one shard is slow, a node holds its response to a batch for a while (node/internal/work/agents/renew_cutoff.go). A
+# shorter lease than this has little time to spare, so a retry renews it in a request of its own.
 SHORT_LEASE_SECONDS = 3
 RECHECK_SECONDS = 60  # how long a node that has refused a batch gets only single renewals
 # Single renewals are sent in groups, so that they reuse connections. The next group starts when the previous one has
@@ -71,7 +71,7 @@ class Renewals:
         """Renews the lease until it is lost or dropped.
 
         The first request reports the start. It is sent at once if the handler waits for its acknowledgement, as an effect
-        does. Otherwise it is delayed by a tenth of the interval, so that a task that ends sooner sends none.
+        does. Otherwise it is delayed by a tenth of the interval, so that a very short task sends none.
         """
         lease = Lease(attempt)
         attempt.renew_now = lambda: self._renew_now(lease)
@@ -136,7 +136,7 @@ class Renewals:
     async def _wait(self, round: _Round) -> None:
         """Waits until the round has finished, or it is time to ask the next node as well.
 
-        That time is `hedge`, and longer if this process is short of CPU time. The extension may use a third of the time
+        That time is `hedge`, and longer if this process is short of CPU time. It is not extended beyond a third of the time
         that the leases have left, so that other nodes can still be asked before they expire.
         """
         now = time.monotonic()
@@ -157,7 +157,7 @@ class Renewals:
         await asyncio.gather(self._ask_for_all(node, round, list(round.pending - short)), self._ask_singly(node, round, [*short]))
 
     async def _ask_for_all(self, node: Node, round: _Round, leases: list[Lease]) -> None:
-        offsets = read_offsets()  # lets the attempt notice if the host is suspended after this request
+        offsets = read_offsets()  # lets the attempt notice if the host sleeps after this request
         sent = time.monotonic()
         if len(leases) < 2 or sent < self._refused_at.get(node, -math.inf) + RECHECK_SECONDS:
             await self._ask_singly(node, round, leases)
@@ -219,7 +219,7 @@ class Renewals:
 
     def _reject(self, round: _Round, lease: Lease, error: QuorateError) -> None:
         is_final = error.retry == "no" and error.status < 500 and error.code != "unexpected_answer"
-        # During a handoff, the rejection may mean that the receiver has accepted, which the handoff itself reports.
+        # While t.hand_off offers the task to another agent, a rejection may mean that it was accepted. That call reports it.
         if is_final and lease.round is round and not lease.attempt.offering:
             state = error.args[0].get("state")
             has_ended = state in ("cancelled", "timed_out", "rolling_back")
