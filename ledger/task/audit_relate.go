@@ -56,4 +56,4 @@ func (t *Tasks) errorDetail(text string) string {
 
 // recordText prepares free text for a record's Detail. It redacts before truncating, because a truncated
 // secret might not be detected.
-func (t *Tasks) recordText(s string) string { return t.journal.RecordText(s) }
+func (c *applyContext) recordText(s string) string { return c.journal.RecordText(s) }

@@ -19,16 +19,14 @@ import (
 // Restore, Apply, Freeze and Thaw modify the state and require exclusive access. Methods that only
 // read may run concurrently.
 type Tasks struct {
-	shard uint32
-	cold  shard.Cold
-	low   thresholds
+	applyContext
 
-	now      int64 // ledger time
+	low thresholds
+
 	counts   [shard.NumStates]uint64
 	endedSum uint64 // checksum of all finished tasks; see entry.sum
 
 	lostKeys map[[16]byte]bool // see prefixLostKey
-	journal  journal.Journal
 	waiting  waitingIndex
 	stored   storedIndex
 
@@ -108,23 +106,20 @@ type Tasks struct {
 	patch    pendingPatch
 
 	changed []uint32 // slab indexes changed by the current command
-	changes uint64   // see Changed
 	row     []byte   // scratch
 
-	index  uint64       // index of the log entry being applied
-	term   uint64       // raft term of that entry
 	origin shard.TaskID // see createFrom
 
 	onNewState OnNewState // of the RetryRun that is being applied
 	events     []Event
 	scratch    entry // a finished task read from the checkpoint
-	rec        shard.Record
 }
 
 // NewTasks returns the state machine of a task shard. appendRecord receives every audit record in
 // order, in journal encoding, and must copy the bytes. Call Restore before any other method.
 func NewTasks(shard uint32, cold shard.Cold, appendRecord func([]byte)) *Tasks {
-	t := &Tasks{shard: shard, cold: cold, low: thresholdsOf(cold), journal: journal.New(shard, appendRecord), names: new(names)}
+	t := &Tasks{low: thresholdsOf(cold), names: new(names)}
+	t.applyContext = applyContext{shard: shard, cold: cold, journal: journal.New(shard, appendRecord)}
 	t.reset()
 	return t
 }
