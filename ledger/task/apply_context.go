@@ -20,3 +20,7 @@ type applyContext struct {
 	rec     shard.Record // the audit record that is being written
 	changes uint64       // see Tasks.Changed
 }
+
+// recordText prepares free text for a record's Detail. It redacts before truncating, because a truncated
+// secret might not be detected.
+func (c *applyContext) recordText(s string) string { return c.journal.RecordText(s) }

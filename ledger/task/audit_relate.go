@@ -53,7 +53,3 @@ func (t *Tasks) errorDetail(text string) string {
 	h := sha256.Sum256([]byte(text))
 	return "error sha256:" + hex.EncodeToString(h[:])
 }
-
-// recordText prepares free text for a record's Detail. It redacts before truncating, because a truncated
-// secret might not be detected.
-func (c *applyContext) recordText(s string) string { return c.journal.RecordText(s) }
