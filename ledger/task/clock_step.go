@@ -25,7 +25,7 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 		return shard.Outcome{Replayed: true}
 	}
 	t.now = step.ToMillis
-	t.postponeReservations(step)
+	t.booked.postpone(step)
 	t.postponeMessages(step)
 	t.postponeKeys(step)
 	t.postponeTasks(step, x.SinceMillis)
@@ -36,13 +36,13 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 	return shard.Outcome{}
 }
 
-// postponeReservations preserves the order of the expiry heap, so the heap needs no repair.
-func (t *Tasks) postponeReservations(step shard.SkippedTime) {
-	all := slices.Clone(t.booked.ends)
+// postpone preserves the order of the expiry heap, so the heap needs no repair.
+func (s *reservations) postpone(step shard.SkippedTime) {
+	all := slices.Clone(s.ends)
 	slices.SortFunc(all, func(a, b *booking) int { return a.ID.Compare(b.ID) }) // the heap's layout differs between replicas
 	for _, b := range all {
 		if step.Postpone(&b.EndMillis) {
-			t.touchBooking(b)
+			s.touch(b)
 		}
 	}
 }

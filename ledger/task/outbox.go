@@ -142,7 +142,7 @@ func (t *Tasks) freezeExtras() {
 		}
 	}
 	t.extras = t.extras[:0]
-	t.freezeBookings()
+	t.booked.freeze(&t.rows)
 	t.freezeMail()
 }
 
@@ -218,7 +218,7 @@ func (t *Tasks) restoreExtras() error {
 	if err = cmp.Or(scan(prefixPin, t.pins.restore), scan(prefixSchedule, t.schedules.restore), t.loadLimits(scan)); err != nil {
 		return err
 	}
-	if err = scan(prefixReservation, t.restoreBooking); err != nil {
+	if err = scan(prefixReservation, t.booked.restore); err != nil {
 		return err
 	}
 	return scan(prefixMessage, t.restoreMessage)

@@ -34,15 +34,15 @@ type PurgeTaskRows struct {
 
 // rowPurger finds and deletes the rows of one kind. delete is nil for the rule [shard.PurgeAwaits].
 type rowPurger struct {
-	find   func(t *Tasks, fleet string, after [16]byte) (rows []FleetRow, next [16]byte, err error)
-	delete func(t *Tasks, c *PurgeTaskRows) (deleted int)
+	find   func(fleet string, after [16]byte) (rows []FleetRow, next [16]byte, err error)
+	delete func(c *PurgeTaskRows) (deleted int)
 }
 
 // eachRow returns a delete function for a kind whose rows can be deleted one by one.
-func eachRow(remove func(*Tasks, *PurgeTaskRows, FleetRow) bool) func(*Tasks, *PurgeTaskRows) int {
-	return func(t *Tasks, c *PurgeTaskRows) (deleted int) {
+func eachRow(remove func(*PurgeTaskRows, FleetRow) bool) func(*PurgeTaskRows) int {
+	return func(c *PurgeTaskRows) (deleted int) {
 		for _, row := range c.Rows {
-			if remove(t, c, row) {
+			if remove(c, row) {
 				deleted++
 			}
 		}
@@ -50,24 +50,24 @@ func eachRow(remove func(*Tasks, *PurgeTaskRows, FleetRow) bool) func(*Tasks, *P
 	}
 }
 
-func rowPurgerOf(kind string) rowPurger {
+func (t *Tasks) rowPurgerOf(kind string) rowPurger {
 	switch kind {
 	case "tombstone":
-		return rowPurger{(*Tasks).fleetTombstones, eachRow((*Tasks).purgeTombstone)}
+		return rowPurger{t.fleetTombstones, eachRow(t.purgeTombstone)}
 	case "note_index":
-		return rowPurger{(*Tasks).fleetNotes, eachRow((*Tasks).purgeNotes)}
+		return rowPurger{t.fleetNotes, eachRow(t.purgeNotes)}
 	case "key":
-		return rowPurger{(*Tasks).fleetKeys, eachRow((*Tasks).purgeIdleKey)}
+		return rowPurger{t.fleetKeys, eachRow(t.purgeIdleKey)}
 	case "message":
-		return rowPurger{(*Tasks).fleetMessages, (*Tasks).purgeMessages}
+		return rowPurger{t.fleetMessages, t.purgeMessages}
 	case "reservation":
-		return rowPurger{(*Tasks).fleetReservations, eachRow((*Tasks).purgeReservation)}
+		return rowPurger{t.booked.ofFleet, eachRow(t.booked.purge)}
 	case "step_bytes":
-		return rowPurger{(*Tasks).fleetStepBytes, eachRow((*Tasks).purgeStepBytes)}
+		return rowPurger{t.fleetStepBytes, eachRow(t.purgeStepBytes)}
 	case "schedule_cursor":
-		return rowPurger{find: (*Tasks).fleetScheduleCursors}
+		return rowPurger{find: t.fleetScheduleCursors}
 	case "limit_rule":
-		return rowPurger{find: (*Tasks).fleetLimits}
+		return rowPurger{find: t.fleetLimits}
 	}
 	return rowPurger{}
 }
@@ -75,16 +75,16 @@ func rowPurgerOf(kind string) rowPurger {
 // FleetRows returns up to [MaxPurgedRows] of a fleet's rows of a kind with the rule [shard.PurgeRows] or [shard.PurgeAwaits]. next is
 // the value of after for the next page, or zero at the end. A page before the end may be empty.
 func (t *Tasks) FleetRows(fleet, kind string, after [16]byte) (rows []FleetRow, next [16]byte, err error) {
-	find := rowPurgerOf(kind).find
+	find := t.rowPurgerOf(kind).find
 	if find == nil {
 		return nil, next, fmt.Errorf("ledger: a purge cannot find rows of kind %q", kind)
 	}
-	rows, next, err = find(t, fleet, after)
+	rows, next, err = find(fleet, after)
 	return rows, next, wrapCold(t.shard, err)
 }
 
 func (t *Tasks) purgeRows(c *PurgeTaskRows) shard.Outcome {
-	remove := rowPurgerOf(c.Kind).delete
+	remove := t.rowPurgerOf(c.Kind).delete
 	switch {
 	case remove == nil:
 		return invalid("a purge cannot delete rows of this kind")
@@ -93,7 +93,7 @@ func (t *Tasks) purgeRows(c *PurgeTaskRows) shard.Outcome {
 	case len(c.Rows) > MaxPurgedRows:
 		return invalid(fmt.Sprintf("%d rows exceed the limit of %d", len(c.Rows), MaxPurgedRows))
 	}
-	deleted := remove(t, c)
+	deleted := remove(c)
 	if deleted == 0 {
 		return shard.Outcome{Replayed: true}
 	}
@@ -260,9 +260,9 @@ func (t *Tasks) purgeMessages(c *PurgeTaskRows) int {
 	return len(found)
 }
 
-func (t *Tasks) fleetReservations(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
+func (s *reservations) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
 	var all []FleetRow
-	for _, b := range t.booked.ends {
+	for _, b := range s.ends {
 		if b.Fleet == fleet {
 			all = append(all, FleetRow{b.ID, b.revision})
 		}
@@ -270,12 +270,12 @@ func (t *Tasks) fleetReservations(fleet string, after [16]byte) ([]FleetRow, [16
 	return pageOfRows(all, after)
 }
 
-func (t *Tasks) purgeReservation(c *PurgeTaskRows, row FleetRow) bool {
-	b := t.booked.byID[row.Name]
+func (s *reservations) purge(c *PurgeTaskRows, row FleetRow) bool {
+	b := s.byID[row.Name]
 	if b == nil || b.Fleet != c.Fleet || b.revision != row.Revision {
 		return false
 	}
-	t.endBooking(b, shard.VerbReserveEnd, c.By, "its fleet is being purged")
+	s.end(b, shard.VerbReserveEnd, c.By, "its fleet is being purged")
 	return true
 }
 

@@ -263,9 +263,15 @@ func (x *Reservation) readRequest(r *wire.Reader) {
 	}
 }
 
-// reservations holds a shard's reservations. All of them are in memory as well as in the
+// reservations is the component that applies the commands on reservations.
+//
+// It owns a shard's reservations, their queues and their epochs. All of them are in memory as well as in the
 // checkpoint. A released reservation leaves only its audit records.
+//
+// It needs only the [applyContext]. It knows a reservation's task by its ID, and never reads that task.
 type reservations struct {
+	*applyContext
+
 	byID   map[shard.TaskID]*booking
 	spaces map[spaceName]*space
 	ends   bookingEnds
@@ -274,10 +280,10 @@ type reservations struct {
 
 	ofTasks int // number of reservations tied to a task
 
-	changes uint64         // see ReservationChanges
-	dirty   []*booking     // changed since the last Freeze; may include released ones
-	gone    []shard.TaskID // released since the last Freeze; their rows must be deleted
-	raised  bool           // a restore raised epoch since the last Freeze
+	changeCount uint64         // see Tasks.ReservationChanges
+	dirty       []*booking     // changed since the last Freeze; may include released ones
+	gone        []shard.TaskID // released since the last Freeze; their rows must be deleted
+	raised      bool           // a restore raised epoch since the last Freeze
 }
 
 // booking is a reservation with its in-memory bookkeeping.
@@ -307,88 +313,87 @@ func (h *bookingEnds) Pop() any {
 	return b
 }
 
-func (t *Tasks) decideReservation(c shard.Command) shard.Outcome {
+func (s *reservations) decide(c shard.Command) shard.Outcome {
 	switch c := c.(type) {
 	case *Reserve:
-		return t.reserve(c)
+		return s.reserve(c)
 	case *Prolong:
-		return t.prolong(c)
+		return s.prolong(c)
 	case *Unreserve:
-		return t.unreserve(c)
+		return s.unreserve(c)
 	case *UnreserveAsOf:
-		return t.unreserveAsOf(c)
+		return s.unreserveAsOf(c)
 	case *PassReservations:
-		return t.passReservations(c)
+		return s.applyPass(c)
 	case *LendReservation:
-		return t.lendReservation(c)
+		return s.lend(c)
 	}
-	return t.reservationsDue()
+	return s.expire()
 }
 
-func (t *Tasks) reserve(c *Reserve) shard.Outcome {
-	if detail := c.validate(t.shard); detail != "" {
+func (s *reservations) reserve(c *Reserve) shard.Outcome {
+	if detail := c.validate(s.shard); detail != "" {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: detail}
 	}
-	if c.Block != "" && t.journal.Rules < shard.Format5 {
+	if c.Block != "" && s.journal.Rules < shard.Format5 {
 		return shard.Outcome{Code: shard.UpgradeNotFinished, ID: c.ID, Detail: "a reservation for a block requires ledger format 5"}
 	}
-	s := &t.booked
 	if s.byID == nil {
 		s.byID, s.spaces = map[shard.TaskID]*booking{}, map[spaceName]*space{}
 	}
 	if b := s.byID[c.ID]; b != nil { // a retried command
-		return t.reservationOutcome(b, true)
+		return s.outcome(b, true)
 	}
 	x := c.Reservation
-	x.Epoch, x.HeldMillis, x.AskedMillis, x.Place = 0, 0, t.now, s.place+1
-	x.EndMillis = t.now + x.Millis
+	x.Epoch, x.HeldMillis, x.AskedMillis, x.Place = 0, 0, s.now, s.place+1
+	x.EndMillis = s.now + x.Millis
 	at := s.spaces[x.space()]
 	near := at.candidates(&x)
 	if i := slices.IndexFunc(near, func(b *booking) bool { return b.same(&x) }); i >= 0 {
 		b := near[i]
-		t.reviseBooking(b)
-		t.withdrawOffer(b)
-		t.adoptBooking(b, x.Agent)
-		t.prolongBooking(b, x.Millis)
-		return t.reservationOutcome(b, true)
+		s.revise(b)
+		s.withdrawOffer(b)
+		s.adopt(b, x.Agent)
+		s.extend(b, x.Millis)
+		return s.outcome(b, true)
 	}
 	at.borrow(&x, near)
-	barred := t.isBlocked(at, &x)
+	barred := s.isBlocked(at, &x)
 	switch {
 	case barred && c.Now:
-		t.recordBooking(shard.VerbRefused, &x, "", "", shard.Reserved)
+		s.record(shard.VerbRefused, &x, "", "", shard.Reserved)
 		return shard.Outcome{Code: shard.Reserved, ID: c.ID}
 	case barred && at.wouldDeadlock(&x):
-		t.recordBooking(shard.VerbRefused, &x, "", "", shard.CircularWait)
+		s.record(shard.VerbRefused, &x, "", "", shard.CircularWait)
 		return shard.Outcome{Code: shard.CircularWait, ID: c.ID}
 	case len(s.byID) >= MaxReservations:
-		return shard.Outcome{Code: shard.ReservationsFull, ID: c.ID, Detail: fmt.Sprintf("there are %d reservations in shard %d", len(s.byID), t.shard)}
+		return shard.Outcome{Code: shard.ReservationsFull, ID: c.ID, Detail: fmt.Sprintf("there are %d reservations in shard %d", len(s.byID), s.shard)}
 	}
-	b := &booking{Reservation: x, revision: t.journal.Revision(t.index)}
+	b := &booking{Reservation: x, revision: s.journal.Revision(s.index)}
 	s.place++
 	s.enter(b)
 	if barred {
-		t.touchBooking(b)
-		t.recordBooking(shard.VerbReserveLine, &b.Reservation, "", "", shard.OK)
-		return t.reservationOutcome(b, false)
+		s.touch(b)
+		s.record(shard.VerbReserveLine, &b.Reservation, "", "", shard.OK)
+		return s.outcome(b, false)
 	}
-	t.grantReservation(b)
-	return t.reservationOutcome(b, false)
+	s.grant(b)
+	return s.outcome(b, false)
 }
 
-// adoptBooking gives a block's reservation to the agent that now runs its task. A higher epoch fences the previous one.
-func (t *Tasks) adoptBooking(b *booking, agent string) {
+// adopt gives a block's reservation to the agent that now runs its task. A higher epoch fences the previous one.
+func (s *reservations) adopt(b *booking, agent string) {
 	previous := b.Agent
 	if previous == agent {
 		return
 	}
 	b.Agent = agent
 	if b.Held() {
-		t.booked.epoch++
-		b.Epoch = t.booked.epoch
+		s.epoch++
+		b.Epoch = s.epoch
 	}
-	t.touchBooking(b)
-	t.recordBooking(shard.VerbReservePass, &b.Reservation, previous, "", shard.OK)
+	s.touch(b)
+	s.record(shard.VerbReservePass, &b.Reservation, previous, "", shard.OK)
 }
 
 func (s *reservations) enter(b *booking) {
@@ -408,8 +413,8 @@ func (b *booking) order(o *Reservation) int { return b.compare(o) }
 // tree.
 const BesideOthers = "others are there in another working tree"
 
-// reservationOutcome returns the outcome that describes b.
-func (t *Tasks) reservationOutcome(b *booking, replayed bool) shard.Outcome {
+// outcome returns the outcome that describes b.
+func (s *reservations) outcome(b *booking, replayed bool) shard.Outcome {
 	o := shard.Outcome{ID: b.ID, Epoch: b.Epoch, Replayed: replayed}
 	if !b.Usable() {
 		o.Code = shard.InLine
@@ -421,100 +426,100 @@ func (t *Tasks) reservationOutcome(b *booking, replayed bool) shard.Outcome {
 }
 
 // isBlocked reports whether x must wait. It first releases any expired reservations that block x.
-func (t *Tasks) isBlocked(at *space, x *Reservation) bool {
+func (s *reservations) isBlocked(at *space, x *Reservation) bool {
 	for {
 		near := at.candidates(x)
 		i := slices.IndexFunc(near, func(b *booking) bool { return at.blocks(&b.Reservation, x) })
 		if i < 0 {
 			return false
 		}
-		if near[i].EndMillis > t.now {
+		if near[i].EndMillis > s.now {
 			return true
 		}
-		t.endBooking(near[i], shard.VerbReserveExpire, "", "")
+		s.end(near[i], shard.VerbReserveExpire, "", "")
 	}
 }
 
-func (t *Tasks) grantReservation(b *booking) {
+func (s *reservations) grant(b *booking) {
 	b.at.queued--
-	t.booked.epoch++
-	b.Epoch, b.HeldMillis, b.EndMillis = t.booked.epoch, t.now, t.now+b.Millis
-	heap.Fix(&t.booked.ends, b.index)
-	t.touchBooking(b)
-	t.recordBooking(shard.VerbReserve, &b.Reservation, "", "", shard.OK)
-	t.useLoans(b)
+	s.epoch++
+	b.Epoch, b.HeldMillis, b.EndMillis = s.epoch, s.now, s.now+b.Millis
+	heap.Fix(&s.ends, b.index)
+	s.touch(b)
+	s.record(shard.VerbReserve, &b.Reservation, "", "", shard.OK)
+	s.useLoans(b)
 	if b.at.queued > 0 { // the owner's other requests may now skip waiters that b blocks
-		t.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+		s.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
 	}
 }
 
 // grantWaiters grants each queued reservation in list that matches fn and is not blocked.
-func (t *Tasks) grantWaiters(at *space, list []*booking, fn func(w *booking) bool) {
+func (s *reservations) grantWaiters(at *space, list []*booking, fn func(w *booking) bool) {
 	for _, w := range list {
-		if !w.Held() && w.EndMillis > t.now && fn(w) && at.free(w) {
-			t.grantReservation(w)
+		if !w.Held() && w.EndMillis > s.now && fn(w) && at.free(w) {
+			s.grant(w)
 		}
 	}
 }
 
-func (t *Tasks) prolong(c *Prolong) shard.Outcome {
-	b := t.booked.byID[c.ID]
+func (s *reservations) prolong(c *Prolong) shard.Outcome {
+	b := s.byID[c.ID]
 	switch {
 	case c.Millis <= 0 || c.Millis > maxHoldMillis:
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the duration is not positive or exceeds the limit"}
 	case b == nil:
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	}
-	t.prolongBooking(b, c.Millis)
-	return t.reservationOutcome(b, false)
+	s.extend(b, c.Millis)
+	return s.outcome(b, false)
 }
 
-// prolongBooking extends a reservation. It never shortens one, so a repeated request is harmless.
-func (t *Tasks) prolongBooking(b *booking, millis int64) {
-	if end := t.now + millis; end > b.EndMillis {
-		late := b.EndMillis <= t.now
+// extend extends a reservation. It never shortens one, so a repeated request is harmless.
+func (s *reservations) extend(b *booking, millis int64) {
+	if end := s.now + millis; end > b.EndMillis {
+		late := b.EndMillis <= s.now
 		b.Millis, b.EndMillis = millis, end
-		heap.Fix(&t.booked.ends, b.index)
-		t.touchBooking(b)
-		t.recordBooking(shard.VerbReserveProlong, &b.Reservation, "", "", shard.OK)
+		heap.Fix(&s.ends, b.index)
+		s.touch(b)
+		s.record(shard.VerbReserveProlong, &b.Reservation, "", "", shard.OK)
 		if late && !b.Held() && b.at.free(b) { // it was skipped while expired
-			t.grantReservation(b)
+			s.grant(b)
 		}
 	}
 }
 
-func (t *Tasks) unreserve(c *Unreserve) shard.Outcome {
+func (s *reservations) unreserve(c *Unreserve) shard.Outcome {
 	if len(c.IDs) > MaxEnded || len(c.By) > wire.MaxNameBytes || len(c.Reason) > wire.MaxErrorBytes {
 		return shard.Outcome{Code: shard.Invalid, Detail: fmt.Sprintf("more than %d reservations, or a name or the reason is too long", MaxEnded)}
 	}
 	o := shard.Outcome{Replayed: true}
 	for _, id := range c.IDs {
-		if b := t.booked.byID[id]; b != nil {
-			t.endBooking(b, shard.VerbReserveEnd, c.By, c.Reason)
+		if b := s.byID[id]; b != nil {
+			s.end(b, shard.VerbReserveEnd, c.By, c.Reason)
 			o.Replayed = false
 		}
 	}
 	return o
 }
 
-func (t *Tasks) reservationsDue() shard.Outcome {
+func (s *reservations) expire() shard.Outcome {
 	o := shard.Outcome{Code: shard.NotDue}
 	for range MaxEnded {
-		ends := t.booked.ends
-		if len(ends) == 0 || ends[0].EndMillis > t.now {
+		ends := s.ends
+		if len(ends) == 0 || ends[0].EndMillis > s.now {
 			break
 		}
-		t.endBooking(ends[0], shard.VerbReserveExpire, "", "")
+		s.end(ends[0], shard.VerbReserveExpire, "", "")
 		o.Code = shard.OK
 	}
 	return o
 }
 
-// endBooking releases a reservation and grants the waiters that only it was blocking.
-func (t *Tasks) endBooking(b *booking, verb, by, why string) {
-	s, at := &t.booked, b.at
+// end releases a reservation and grants the waiters that only it was blocking.
+func (s *reservations) end(b *booking, verb, by, why string) {
+	at := b.at
 	if b.Lent || len(b.loans.offeredTo) > 0 {
-		t.revokeLoans(b)
+		s.revokeLoans(b)
 	}
 	delete(s.byID, b.ID)
 	heap.Remove(&s.ends, b.index)
@@ -528,25 +533,25 @@ func (t *Tasks) endBooking(b *booking, verb, by, why string) {
 		s.gone = append(s.gone, b.ID)
 	}
 	b.at = nil
-	t.noteBooking(b)
-	t.recordBooking(verb, &b.Reservation, by, why, shard.OK)
+	s.noteChange(b)
+	s.record(verb, &b.Reservation, by, why, shard.OK)
 	if at.queued > 0 {
-		t.grantWaiters(at, at.candidates(&b.Reservation), func(w *booking) bool { return !w.inSeparateTrees(&b.Reservation) && b.conflicts(&w.Reservation) })
+		s.grantWaiters(at, at.candidates(&b.Reservation), func(w *booking) bool { return !w.inSeparateTrees(&b.Reservation) && b.conflicts(&w.Reservation) })
 	}
-	t.returnLoans(b)
+	s.returnLoans(b)
 }
 
-func (t *Tasks) touchBooking(b *booking) {
+func (s *reservations) touch(b *booking) {
 	if !b.dirty {
 		b.dirty = true
-		t.booked.dirty = append(t.booked.dirty, b)
+		s.dirty = append(s.dirty, b)
 	}
-	t.noteBooking(b)
+	s.noteChange(b)
 }
 
-func (t *Tasks) noteBooking(b *booking) {
-	t.booked.changes++
-	t.changes = wire.Mix(wire.Mix(t.changes^binary.BigEndian.Uint64(b.ID[8:]), b.Epoch), uint64(b.EndMillis))
+func (s *reservations) noteChange(b *booking) {
+	s.changeCount++
+	s.changes = wire.Mix(wire.Mix(s.changes^binary.BigEndian.Uint64(b.ID[8:]), b.Epoch), uint64(b.EndMillis))
 }
 
 // UnreserveAsOf releases a reservation unless it was requested or transferred after log index AsOf.
@@ -559,18 +564,18 @@ type UnreserveAsOf struct {
 	By, Reason string
 }
 
-func (t *Tasks) unreserveAsOf(c *UnreserveAsOf) shard.Outcome {
-	if b := t.booked.byID[c.ID]; b != nil && (b.revision > c.AsOf || c.Epoch != 0 && c.Epoch != b.Epoch) {
+func (s *reservations) unreserveAsOf(c *UnreserveAsOf) shard.Outcome {
+	if b := s.byID[c.ID]; b != nil && (b.revision > c.AsOf || c.Epoch != 0 && c.Epoch != b.Epoch) {
 		return shard.Outcome{Replayed: true}
 	}
-	return t.unreserve(&Unreserve{IDs: []shard.TaskID{c.ID}, By: c.By, Reason: c.Reason})
+	return s.unreserve(&Unreserve{IDs: []shard.TaskID{c.ID}, By: c.By, Reason: c.Reason})
 }
 
-// reviseBooking notes that the current command requests or transfers b.
-func (t *Tasks) reviseBooking(b *booking) {
-	if revision := t.journal.Revision(t.index); revision != b.revision {
+// revise notes that the current command requests or transfers b.
+func (s *reservations) revise(b *booking) {
+	if revision := s.journal.Revision(s.index); revision != b.revision {
 		b.revision = revision
-		t.touchBooking(b)
+		s.touch(b)
 	}
 }
 
@@ -586,28 +591,28 @@ type PassReservations struct {
 	Millis   int64 // minimum remaining duration
 }
 
-func (t *Tasks) passReservations(c *PassReservations) shard.Outcome {
+func (s *reservations) applyPass(c *PassReservations) shard.Outcome {
 	if c.Task.IsZero() || c.From == "" || c.To == "" || max(len(c.From), len(c.To)) > wire.MaxNameBytes || c.Millis < 0 || c.Millis > maxHoldMillis {
 		return shard.Outcome{Code: shard.Invalid, ID: c.Task, Detail: "the task or an agent is missing, a name is too long, or the time is out of range"}
 	}
-	return shard.Outcome{ID: c.Task, Replayed: !t.pass(c)}
+	return shard.Outcome{ID: c.Task, Replayed: !s.pass(c)}
 }
 
 // pass transfers the reservations and reports whether there were any.
-func (t *Tasks) pass(c *PassReservations) bool {
-	if t.booked.ofTasks == 0 || c.From == c.To {
+func (s *reservations) pass(c *PassReservations) bool {
+	if s.ofTasks == 0 || c.From == c.To {
 		return false
 	}
 	var list []*booking
-	for _, b := range t.booked.ends {
-		if b.Task == c.Task && b.Agent == c.From && b.EndMillis > t.now {
+	for _, b := range s.ends {
+		if b.Task == c.Task && b.Agent == c.From && b.EndMillis > s.now {
 			list = append(list, b)
 		}
 	}
 	slices.SortFunc(list, func(a, b *booking) int { return cmp.Compare(a.Place, b.Place) }) // heap order differs between replicas
 	for _, b := range list {
 		b.Agent = c.To
-		t.reviseBooking(b)
+		s.revise(b)
 	}
 	for _, b := range list {
 		switch {
@@ -616,15 +621,15 @@ func (t *Tasks) pass(c *PassReservations) bool {
 			b.Epoch, b.HeldMillis = 0, 0
 			b.at.queued++
 		default:
-			t.booked.epoch++
-			b.Epoch, b.HeldMillis = t.booked.epoch, t.now
+			s.epoch++
+			b.Epoch, b.HeldMillis = s.epoch, s.now
 		}
-		t.renewAtLeast(b, c.Millis)
-		t.touchBooking(b)
-		t.recordBooking(shard.VerbReservePass, &b.Reservation, c.From, "", shard.OK)
+		s.renewAtLeast(b, c.Millis)
+		s.touch(b)
+		s.record(shard.VerbReservePass, &b.Reservation, c.From, "", shard.OK)
 	}
 	for _, b := range list {
-		t.recheckOwnerQueue(b)
+		s.recheckOwnerQueue(b)
 	}
 	return len(list) > 0
 }
@@ -637,23 +642,23 @@ func (at *space) taken(b *booking) bool {
 }
 
 // renewAtLeast renews a reservation for its own duration or millis, whichever is longer.
-func (t *Tasks) renewAtLeast(b *booking, millis int64) {
+func (s *reservations) renewAtLeast(b *booking, millis int64) {
 	b.Millis = max(b.Millis, millis)
-	b.EndMillis = max(b.EndMillis, t.now+b.Millis)
-	t.booked.ends.fix(b)
+	b.EndMillis = max(b.EndMillis, s.now+b.Millis)
+	s.ends.fix(b)
 }
 
 // recheckOwnerQueue runs after b changes owner. It grants the new owner's queued reservations that are no
 // longer blocked, and cancels those that would now deadlock.
-func (t *Tasks) recheckOwnerQueue(b *booking) {
+func (s *reservations) recheckOwnerQueue(b *booking) {
 	at := b.at
 	if at == nil || at.queued == 0 {
 		return
 	}
-	t.grantWaiters(at, slices.Clone(at.list), func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+	s.grantWaiters(at, slices.Clone(at.list), func(w *booking) bool { return w.sameOwner(&b.Reservation) })
 	for _, w := range slices.Clone(at.list) {
 		if w.Agent == b.Agent && !w.Held() && at.wouldDeadlock(&w.Reservation) {
-			t.endBooking(w, shard.VerbReserveEnd, "", "it waited for who waits for its agent")
+			s.end(w, shard.VerbReserveEnd, "", "it waited for who waits for its agent")
 		}
 	}
 }

@@ -39,8 +39,8 @@ func (r *Reservation) borrows(from *Reservation) bool {
 // Usable reports whether the reservation has been granted, and is not lent.
 func (r *Reservation) Usable() bool { return r.Held() && !r.Lent }
 
-func (t *Tasks) lendReservation(c *LendReservation) shard.Outcome {
-	b := t.booked.byID[c.ID]
+func (s *reservations) lend(c *LendReservation) shard.Outcome {
+	b := s.byID[c.ID]
 	switch {
 	case len(c.Tasks) == 0 || len(c.Tasks) > MaxBorrowers:
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the number of borrowers is zero or exceeds the limit"}
@@ -51,14 +51,14 @@ func (t *Tasks) lendReservation(c *LendReservation) shard.Outcome {
 	}
 	offered := mergeIDs(b.loans.offeredTo, c.Tasks)
 	b.loans.offeredTo = offered[max(0, len(offered)-MaxBorrowers):]
-	t.touchBooking(b)
-	t.recordBooking(shard.VerbReservePass, &b.Reservation, "", "offered to the children that its task waits for", shard.OK)
+	s.touch(b)
+	s.record(shard.VerbReservePass, &b.Reservation, "", "offered to the children that its task waits for", shard.OK)
 	for _, w := range b.at.list {
 		if !w.Held() && slices.Contains(c.Tasks, w.Task) && b.at.borrow(&w.Reservation, b.at.list) {
-			t.touchBooking(w)
+			s.touch(w)
 		}
 	}
-	t.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.borrows(&b.Reservation) })
+	s.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.borrows(&b.Reservation) })
 	return shard.Outcome{ID: c.ID}
 }
 
@@ -102,31 +102,31 @@ func (at *space) waitsBehind(x, holder *Reservation) bool {
 }
 
 // useLoans marks the lenders of a borrower that has been granted.
-func (t *Tasks) useLoans(borrower *booking) {
+func (s *reservations) useLoans(borrower *booking) {
 	for _, id := range borrower.loans.lenders {
-		if b := t.booked.byID[id]; b != nil && !b.Lent {
+		if b := s.byID[id]; b != nil && !b.Lent {
 			b.Lent = true
-			t.touchBooking(b)
+			s.touch(b)
 		}
 	}
 }
 
 // returnLoans gives the lenders of a released borrower their reservations back, unless another borrower is granted.
-func (t *Tasks) returnLoans(borrower *booking) {
+func (s *reservations) returnLoans(borrower *booking) {
 	for _, id := range borrower.loans.lenders {
-		b := t.booked.byID[id]
+		b := s.byID[id]
 		if b == nil || !b.Lent || slices.ContainsFunc(b.at.list, b.isUsedBy) {
 			continue
 		}
 		b.Lent = false
 		if b.Held() {
-			t.booked.epoch++
-			b.Epoch = t.booked.epoch
+			s.epoch++
+			b.Epoch = s.epoch
 		}
-		t.touchBooking(b)
-		t.recordBooking(shard.VerbReservePass, &b.Reservation, "", "returned by its borrowers", shard.OK)
+		s.touch(b)
+		s.record(shard.VerbReservePass, &b.Reservation, "", "returned by its borrowers", shard.OK)
 		if len(b.loans.offeredTo) == 0 {
-			t.reclaim(b)
+			s.reclaim(b)
 		}
 	}
 }
@@ -134,29 +134,29 @@ func (t *Tasks) returnLoans(borrower *booking) {
 func (b *booking) isUsedBy(o *booking) bool { return o.Held() && o.borrows(&b.Reservation) }
 
 // withdrawOffer runs when a replay requests a block again. Queued borrowers keep their turn only while one is granted.
-func (t *Tasks) withdrawOffer(b *booking) {
+func (s *reservations) withdrawOffer(b *booking) {
 	if len(b.loans.offeredTo) == 0 {
 		return
 	}
 	b.loans.offeredTo = nil
-	t.touchBooking(b)
+	s.touch(b)
 	if !b.Lent {
-		t.reclaim(b)
+		s.reclaim(b)
 	}
 }
 
 // reclaim sends a lender's queued borrowers back to their places, where its task's other requests may pass them.
-func (t *Tasks) reclaim(b *booking) {
-	t.revokeLoans(b)
-	t.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
+func (s *reservations) reclaim(b *booking) {
+	s.revokeLoans(b)
+	s.grantWaiters(b.at, b.at.list, func(w *booking) bool { return w.sameOwner(&b.Reservation) })
 }
 
 // revokeLoans removes a lender from its borrowers.
-func (t *Tasks) revokeLoans(b *booking) {
+func (s *reservations) revokeLoans(b *booking) {
 	for _, w := range b.at.list {
 		if k := slices.Index(w.loans.lenders, b.ID); k >= 0 {
 			w.loans.lenders = slices.Concat(w.loans.lenders[:k], w.loans.lenders[k+1:])
-			t.touchBooking(w)
+			s.touch(w)
 		}
 	}
 }

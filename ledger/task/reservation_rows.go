@@ -14,9 +14,9 @@ func (r *Reservation) Text() string {
 	return string(t[:])
 }
 
-// recordBooking writes a reservation's audit record. The reserved paths go in Capability rather
+// record writes a reservation's audit record. The reserved paths go in Capability rather
 // than Detail, because redacting Detail costs ten times as much as the rest of the command.
-func (t *Tasks) recordBooking(verb string, x *Reservation, by, why string, code shard.Code) {
+func (s *reservations) record(verb string, x *Reservation, by, why string, code shard.Code) {
 	var buf [256]byte
 	b := append(buf[:0], "exclusive:"...)
 	if x.Shared {
@@ -28,16 +28,16 @@ func (t *Tasks) recordBooking(verb string, x *Reservation, by, why string, code 
 			break
 		}
 	}
-	t.rec = shard.Record{Verb: verb, Index: t.index, TimeMillis: t.now, Fleet: x.Fleet, Capability: wire.Cut(string(b), wire.MaxCapabilityBytes), Agent: x.Agent,
-		Actor: by, Session: x.Session, Parent: x.Task, Epoch: x.Epoch, Code: code, Detail: t.recordText(why)}
+	s.rec = shard.Record{Verb: verb, Index: s.index, TimeMillis: s.now, Fleet: x.Fleet, Capability: wire.Cut(string(b), wire.MaxCapabilityBytes), Agent: x.Agent,
+		Actor: by, Session: x.Session, Parent: x.Task, Epoch: x.Epoch, Code: code, Detail: s.recordText(why)}
 	if code != shard.OK {
-		t.rec.Detail = shard.VerbReserve
+		s.rec.Detail = shard.VerbReserve
 	}
-	t.journal.Write(&t.rec)
+	s.journal.Write(&s.rec)
 }
 
 // ReservationChanges returns a counter of changes to reservations. Restore resets it.
-func (t *Tasks) ReservationChanges() uint64 { return t.booked.changes }
+func (t *Tasks) ReservationChanges() uint64 { return t.booked.changeCount }
 
 // ReservationsEnd returns the next expiry time and the number of reservations.
 func (t *Tasks) ReservationsEnd() (millis int64, count int) {
@@ -108,9 +108,8 @@ func (t *Tasks) Around(x *Reservation, limit int) (bars, beside []Reservation) {
 // raise makes future epochs greater than floor.
 func (s *reservations) raise(floor uint64) { s.epoch, s.raised = max(s.epoch, floor), true }
 
-// freezeBookings encodes the rows that changed.
-func (t *Tasks) freezeBookings() {
-	s := &t.booked
+// freeze adds the rows that changed to out.
+func (s *reservations) freeze(out *rows) {
 	if len(s.dirty)+len(s.gone) == 0 && !s.raised {
 		return
 	}
@@ -118,15 +117,15 @@ func (t *Tasks) freezeBookings() {
 		if s.byID[id] != nil {
 			continue // a retried Reserve created it again, and a checkpoint must not both write and delete a key
 		}
-		t.rows.deletes = append(t.rows.deletes, appendRowKey(nil, prefixReservation, (*[16]byte)(&id)))
+		out.deletes = append(out.deletes, appendRowKey(nil, prefixReservation, (*[16]byte)(&id)))
 	}
 	for _, b := range s.dirty {
 		if b.dirty = false; b.at != nil {
 			b.row = true
-			t.rows.puts = append(t.rows.puts, shard.KV{appendRowKey(nil, prefixReservation, (*[16]byte)(&b.ID)), b.appendLoans(wire.AppendRevision(b.appendRow(nil), b.revision))})
+			out.puts = append(out.puts, shard.KV{appendRowKey(nil, prefixReservation, (*[16]byte)(&b.ID)), b.appendLoans(wire.AppendRevision(b.appendRow(nil), b.revision))})
 		}
 	}
-	t.rows.puts = append(t.rows.puts, shard.KV{appendRowKey(nil, prefixReservation, new([16]byte)), wire.AppendUint(wire.AppendUint(nil, s.epoch), s.place)})
+	out.puts = append(out.puts, shard.KV{appendRowKey(nil, prefixReservation, new([16]byte)), wire.AppendUint(wire.AppendUint(nil, s.epoch), s.place)})
 	clear(s.dirty)
 	s.dirty, s.gone, s.raised = s.dirty[:0], s.gone[:0], false
 }
@@ -137,8 +136,7 @@ func (r *Reservation) appendRow(dst []byte) []byte {
 	return wire.AppendUint(wire.AppendInt(wire.AppendInt(dst, r.HeldMillis), r.EndMillis), r.Place)
 }
 
-func (t *Tasks) restoreBooking(name [16]byte, r *wire.Reader) {
-	s := &t.booked
+func (s *reservations) restore(name [16]byte, r *wire.Reader) {
 	if name == ([16]byte{}) {
 		s.epoch, s.place = r.Uint(), r.Uint()
 		s.byID, s.spaces = map[shard.TaskID]*booking{}, map[spaceName]*space{}
@@ -153,7 +151,7 @@ func (t *Tasks) restoreBooking(name [16]byte, r *wire.Reader) {
 	b.HeldMillis, b.EndMillis, b.Place = r.Int(), r.Int(), r.Uint()
 	b.revision = wire.ReadRevision(r)
 	b.readLoans(r)
-	if b.ID != name || b.validate(t.shard) != "" || b.Epoch > s.epoch || b.Place > s.place {
+	if b.ID != name || b.validate(s.shard) != "" || b.Epoch > s.epoch || b.Place > s.place {
 		r.Fail("not a reservation of this shard")
 	}
 	if r.Err != nil {

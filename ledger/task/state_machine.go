@@ -137,7 +137,8 @@ func (t *Tasks) reset() {
 	t.dirty, t.frozen, t.freeze, t.encoded, t.thawed, t.rows = nil, nil, 1, 0, 0, rows{}
 	t.keys, t.eras, t.oldIDs, t.renewal = bloom{}, nil, bloom{ids: true}, filterRenewal{}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
-	t.outbox, t.stuck, t.handed, t.extras, t.booked, t.mail = outbox{}, nil, nil, nil, reservations{}, mail{}
+	t.outbox, t.stuck, t.handed, t.extras, t.mail = outbox{}, nil, nil, nil, mail{}
+	t.booked = reservations{applyContext: &t.applyContext}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.limits = limitTable{}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
@@ -649,7 +650,7 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 	case *Tighten:
 		return t.tighten(c)
 	case *Reserve, *Prolong, *Unreserve, *UnreserveAsOf, *PassReservations, *LendReservation, *ReservationsDue:
-		return t.decideReservation(c)
+		return t.booked.decide(c)
 	case *ScheduleAdvance:
 		return t.scheduleAdvance(c)
 	case *LimitPut, *LimitUse, *LimitGrant, *LimitsDue, *LimitRecount, *LimitHolders:

@@ -306,7 +306,7 @@ func (t *Tasks) accept(c *HandoffAccept) shard.Outcome {
 	h.State, h.Epoch, h.ChangedMillis, h.Reason = HandoffAccepted, e.epoch, t.now, ""
 	t.rec = shard.Record{Verb: shard.VerbHandoffAccepted, Agent: c.Agent, Actor: c.Node, Epoch: e.epoch, Detail: fmt.Sprintf("%d from %s", h.Number, h.From)}
 	t.recordHandoffChange(i, e, h)
-	t.pass(&PassReservations{Task: e.id, From: h.From, To: c.Agent, Millis: c.HeldMillis})
+	t.booked.pass(&PassReservations{Task: e.id, From: h.From, To: c.Agent, Millis: c.HeldMillis})
 	return e.outcome(shard.OK, false)
 }
 
