@@ -36,17 +36,6 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 	return shard.Outcome{}
 }
 
-// postpone preserves the order of the expiry heap, so the heap needs no repair.
-func (s *reservations) postpone(step shard.SkippedTime) {
-	all := slices.Clone(s.ends)
-	slices.SortFunc(all, func(a, b *booking) int { return a.ID.Compare(b.ID) }) // the heap's layout differs between replicas
-	for _, b := range all {
-		if step.Postpone(&b.EndMillis) {
-			s.touch(b)
-		}
-	}
-}
-
 func (t *Tasks) postponeMessages(step shard.SkippedTime) {
 	var sum uint64 // a sum, because map order is not deterministic
 	for _, b := range t.mail.boxes {

@@ -260,25 +260,6 @@ func (t *Tasks) purgeMessages(c *PurgeTaskRows) int {
 	return len(found)
 }
 
-func (s *reservations) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
-	var all []FleetRow
-	for _, b := range s.ends {
-		if b.Fleet == fleet {
-			all = append(all, FleetRow{b.ID, b.revision})
-		}
-	}
-	return pageOfRows(all, after)
-}
-
-func (s *reservations) purge(c *PurgeTaskRows, row FleetRow) bool {
-	b := s.byID[row.Name]
-	if b == nil || b.Fleet != c.Fleet || b.revision != row.Revision {
-		return false
-	}
-	s.end(b, shard.VerbReserveEnd, c.By, "its fleet is being purged")
-	return true
-}
-
 // fleetStepBytes finds a total that still counts the steps that damage has destroyed. Any other ends with its tasks.
 func (t *Tasks) fleetStepBytes(fleet string, _ [16]byte) (rows []FleetRow, next [16]byte, err error) {
 	total, err := t.StepBytes(fleet)

@@ -729,13 +729,6 @@ func (t *Tasks) Unsaved() Unsaved {
 	return Unsaved{len(t.dirty), t.payloads.freedBytes, len(t.payloads.purged) > 0}
 }
 
-// HasReservation reports whether a request repeats a held or queued reservation, and so adds none.
-func (t *Tasks) HasReservation(c *Reserve) bool {
-	x := c.Reservation
-	return t.booked.byID[c.ID] != nil ||
-		slices.ContainsFunc(t.booked.spaces[x.space()].candidates(&x), func(b *booking) bool { return b.same(&x) })
-}
-
 // DiskBytes estimates the size of a task's rows and payloads before compression. The payloads need not be loaded.
 func (t *Task) DiskBytes() int64 {
 	s := &t.Spec

@@ -176,41 +176,6 @@ func (t *Tasks) TasksBehind(id shard.TaskID) (tasks []shard.TaskID) {
 	return tasks
 }
 
-// AwaitedCall is a call, or a whole map, that a suspended task waits for.
-type AwaitedCall struct {
-	First    uint32         `json:"first"`              // the change that opened the earliest of its awaited steps
-	Children []shard.TaskID `json:"children,omitempty"` // attached and unfinished
-}
-
-// AwaitedCalls returns everything that a suspended task waits for, including its timers, signals and questions.
-func (t *Tasks) AwaitedCalls(id shard.TaskID) (calls []AwaitedCall, err error) {
-	e, err := t.peekEntry(id)
-	if e == nil || err != nil || !e.suspended() {
-		return nil, wrapCold(t.shard, err)
-	}
-	places := map[string]int{}
-	for _, o := range e.steps.open {
-		if !o.awaited {
-			continue
-		}
-		s, err := t.stepAt(e, o.seq)
-		if s == nil || err != nil {
-			return nil, wrapCold(t.shard, err)
-		}
-		k, known := places[mapOf(s.Name)]
-		if !known {
-			k = len(calls)
-			places[mapOf(s.Name)] = k
-			calls = append(calls, AwaitedCall{First: s.First})
-		}
-		calls[k].First = min(calls[k].First, s.First)
-		if s.Kind == StepChild && !s.Detached && !s.Child.IsZero() {
-			calls[k].Children = append(calls[k].Children, s.Child)
-		}
-	}
-	return calls, nil
-}
-
 // appendLoans ends the row of a reservation that takes part in lending.
 func (r *Reservation) appendLoans(dst []byte) []byte {
 	if !r.Lent && len(r.loans.offeredTo)+len(r.loans.lenders) == 0 {

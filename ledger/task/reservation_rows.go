@@ -173,3 +173,10 @@ func (s *reservations) digest(h uint64) uint64 {
 	}
 	return wire.Mix(wire.Mix(wire.Mix(h, s.epoch), s.place), sum)
 }
+
+// HasReservation reports whether a request repeats a held or queued reservation, and so adds none.
+func (t *Tasks) HasReservation(c *Reserve) bool {
+	x := c.Reservation
+	return t.booked.byID[c.ID] != nil ||
+		slices.ContainsFunc(t.booked.spaces[x.space()].candidates(&x), func(b *booking) bool { return b.same(&x) })
+}
