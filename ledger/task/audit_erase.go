@@ -153,12 +153,21 @@ func (t *Tasks) eraseCopies(c *EraseCopies) shard.Outcome {
 	if len(c.Tasks) > MaxErased || slices.Contains(c.Tasks, shard.TaskID{}) {
 		return shard.Outcome{Code: shard.Invalid, Detail: fmt.Sprintf("more than %d tasks, or a task ID is missing", MaxErased)}
 	}
-	erased := make(map[shard.TaskID]bool, len(c.Tasks))
-	for _, id := range c.Tasks {
+	t.mail.erase(c.Tasks)
+	for _, prefix := range []byte{prefixMessage, prefixReservation, prefixOutbox, prefixLimitKey, prefixLimitRequest} {
+		t.payloads.notePurged(prefixRange(prefix))
+	}
+	return shard.Outcome{}
+}
+
+// erase deletes the unread messages about tasks. A message that was read has no content left.
+func (s *mail) erase(tasks []shard.TaskID) {
+	erased := make(map[shard.TaskID]bool, len(tasks))
+	for _, id := range tasks {
 		erased[id] = true
 	}
 	var found []*Message
-	for _, b := range t.mail.boxes {
+	for _, b := range s.boxes {
 		for _, m := range b.list {
 			if erased[m.Task] && !m.Read {
 				found = append(found, m)
@@ -167,14 +176,10 @@ func (t *Tasks) eraseCopies(c *EraseCopies) shard.Outcome {
 	}
 	slices.SortFunc(found, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
 	for _, m := range found {
-		t.mail.drop(m)
-		t.noteMessage(m, shard.VerbMessageEnd)
+		s.drop(m)
+		s.record(m, shard.VerbMessageEnd)
 	}
-	t.mail.setNext(t.mail.next)
-	for _, prefix := range []byte{prefixMessage, prefixReservation, prefixOutbox, prefixLimitKey, prefixLimitRequest} {
-		t.payloads.notePurged(prefixRange(prefix))
-	}
-	return shard.Outcome{}
+	s.setNext(s.next)
 }
 
 // copyKeyPrefix starts the idempotency key of a task that holds a copy of its parent's data, and is erased with it.

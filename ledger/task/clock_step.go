@@ -26,7 +26,7 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 	}
 	t.now = step.ToMillis
 	t.booked.postpone(step)
-	t.postponeMessages(step)
+	t.mail.postpone(step)
 	t.postponeKeys(step)
 	t.postponeTasks(step, x.SinceMillis)
 	step.Postpone(&t.promises.untilMillis)
@@ -36,17 +36,17 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 	return shard.Outcome{}
 }
 
-func (t *Tasks) postponeMessages(step shard.SkippedTime) {
+func (s *mail) postpone(step shard.SkippedTime) {
 	var sum uint64 // a sum, because map order is not deterministic
-	for _, b := range t.mail.boxes {
+	for _, b := range s.boxes {
 		for i, old := range b.list {
 			if m := *old; step.Postpone(&m.EndMillis) { // copy: readers may hold the old message
-				b.list[i], t.mail.changed = &m, append(t.mail.changed, m.Number)
+				b.list[i], s.changed = &m, append(s.changed, m.Number)
 				sum += wire.Mix(m.Number, uint64(m.EndMillis))
 			}
 		}
 	}
-	t.changes = wire.Mix(t.changes, sum)
+	s.changes = wire.Mix(s.changes, sum)
 }
 
 // timed reports whether an unfinished task has a time that postponeTasks may change.

@@ -172,8 +172,15 @@ func (m *Message) read(r *wire.Reader) {
 	}
 }
 
-// mail holds a shard's messages. All of them are in memory as well as in the checkpoint.
+// mail is the component that applies the commands on messages to agents and people.
+//
+// It owns a shard's mailboxes, the numbers of their messages and each fleet's share of the limits. All messages are in
+// memory as well as in the checkpoint.
+//
+// It needs only the [applyContext]. It knows a message's task by its ID, and never reads that task.
 type mail struct {
+	*applyContext
+
 	boxes map[string]*mailbox
 	last  uint64 // highest message number assigned
 	count int
@@ -282,30 +289,32 @@ func (t *Tasks) MessagesByPrefix(prefix string) (list []*Message) {
 }
 
 // MailboxRoom returns [shard.MailboxFull] if the message would exceed a limit, and OK otherwise.
-func (t *Tasks) MailboxRoom(c *MessageSend) shard.Outcome {
-	b := t.mail.boxes[c.To]
+func (t *Tasks) MailboxRoom(c *MessageSend) shard.Outcome { return t.mail.room(c) }
+
+func (s *mail) room(c *MessageSend) shard.Outcome {
+	b := s.boxes[c.To]
 	switch {
 	case b != nil && b.at(c.Fleet, c.ID) >= 0:
 		return shard.Outcome{}
-	case b != nil && b.waiting(c.Fleet, t.now) >= MaxMailbox:
+	case b != nil && b.waiting(c.Fleet, s.now) >= MaxMailbox:
 		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages is reached for %s", MaxMailbox, c.To)}
-	case b != nil && b.unread >= MaxFromOne && b.from(c.Fleet, c.From, t.now) >= MaxFromOne:
+	case b != nil && b.unread >= MaxFromOne && b.from(c.Fleet, c.From, s.now) >= MaxFromOne:
 		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("the limit of %d unread messages from %s is reached for %s", MaxFromOne, c.From, c.To)}
-	case t.mail.full(c.Fleet, len(c.Envelope)):
-		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("shard %d is full: it holds %d messages", t.shard, t.mail.count)}
+	case s.full(c.Fleet, len(c.Envelope)):
+		return shard.Outcome{Code: shard.MailboxFull, Detail: fmt.Sprintf("shard %d is full: it holds %d messages", s.shard, s.count)}
 	}
 	return shard.Outcome{}
 }
 
-func (t *Tasks) messageSend(c *MessageSend) shard.Outcome {
+func (s *mail) send(c *MessageSend) shard.Outcome {
 	if detail := c.validate(); detail != "" {
 		return shard.Outcome{Code: shard.Invalid, Detail: detail}
 	}
-	if o := t.MailboxRoom(c); o.Code != shard.OK {
+	if o := s.room(c); o.Code != shard.OK {
 		return o
 	}
-	m := &Message{ID: c.ID, To: c.To, From: c.From, Task: c.Task, Envelope: c.Envelope, Number: t.mail.last + 1, SentMillis: t.now, EndMillis: t.now + c.Millis, Fleet: c.Fleet}
-	if b := t.mail.boxes[c.To]; b != nil {
+	m := &Message{ID: c.ID, To: c.To, From: c.From, Task: c.Task, Envelope: c.Envelope, Number: s.last + 1, SentMillis: s.now, EndMillis: s.now + c.Millis, Fleet: c.Fleet}
+	if b := s.boxes[c.To]; b != nil {
 		if i := b.at("", c.ID); i >= 0 && c.Fleet != "" && b.list[i].From == c.From {
 			return shard.Outcome{Replayed: true} // first sent before the upgrade to Format3
 		}
@@ -316,10 +325,10 @@ func (t *Tasks) messageSend(c *MessageSend) shard.Outcome {
 			return shard.Outcome{Code: shard.Exists, Detail: fmt.Sprintf("%s already has a different message with the ID %s", c.To, c.ID)}
 		}
 	}
-	t.mail.last++
-	t.mail.enter(m)
-	t.mail.news = append(t.mail.news, m.To)
-	t.noteMessage(m, shard.VerbMessage)
+	s.last++
+	s.enter(m)
+	s.news = append(s.news, m.To)
+	s.record(m, shard.VerbMessage)
 	return shard.Outcome{}
 }
 
@@ -346,24 +355,24 @@ func (s *mail) soon(end int64) {
 	}
 }
 
-func (t *Tasks) noteMessage(m *Message, verb string) {
-	t.mail.changed = append(t.mail.changed, m.Number)
-	t.changes = wire.Mix(wire.Mix(t.changes, m.Number), uint64(m.EndMillis))
-	t.rec = shard.Record{Verb: verb, Index: t.index, TimeMillis: t.now, Fleet: m.Fleet, Agent: m.From, Parent: m.Task, Detail: wire.Cut("to "+m.To+": "+m.ID, wire.MaxDetailBytes)}
+func (s *mail) record(m *Message, verb string) {
+	s.changed = append(s.changed, m.Number)
+	s.changes = wire.Mix(wire.Mix(s.changes, m.Number), uint64(m.EndMillis))
+	s.rec = shard.Record{Verb: verb, Index: s.index, TimeMillis: s.now, Fleet: m.Fleet, Agent: m.From, Parent: m.Task, Detail: wire.Cut("to "+m.To+": "+m.ID, wire.MaxDetailBytes)}
 	switch verb {
 	case shard.VerbMessage:
-		t.rec.RequestDigest = wire.Digest(m.Envelope)
+		s.rec.RequestDigest = wire.Digest(m.Envelope)
 	case shard.VerbMessageRead:
-		t.rec.Actor = m.To
+		s.rec.Actor = m.To
 	}
-	t.journal.Write(&t.rec)
+	s.journal.Write(&s.rec)
 }
 
-func (t *Tasks) messageRead(c *MessageRead) shard.Outcome {
+func (s *mail) markRead(c *MessageRead) shard.Outcome {
 	if len(c.To) > wire.MaxNameBytes || len(c.IDs) > MaxEnded {
 		return shard.Outcome{Code: shard.Invalid, Detail: fmt.Sprintf("more than %d messages, or a name is too long", MaxEnded)}
 	}
-	o, b := shard.Outcome{Replayed: true}, t.mail.boxes[c.To]
+	o, b := shard.Outcome{Replayed: true}, s.boxes[c.To]
 	if b == nil {
 		return o
 	}
@@ -373,23 +382,23 @@ func (t *Tasks) messageRead(c *MessageRead) shard.Outcome {
 			continue
 		}
 		m := *b.list[i] // copy: readers may hold the old message
-		t.mail.use(m.Fleet, 0, -len(m.Envelope))
-		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, t.now+messageDedupMillis)
+		s.use(m.Fleet, 0, -len(m.Envelope))
+		m.Envelope, m.Read, m.EndMillis = nil, true, min(m.EndMillis, s.now+messageDedupMillis)
 		b.list[i] = &m
 		b.unread--
-		t.mail.soon(m.EndMillis)
-		t.noteMessage(&m, shard.VerbMessageRead)
+		s.soon(m.EndMillis)
+		s.record(&m, shard.VerbMessageRead)
 		o.Replayed = false
 	}
 	return o
 }
 
-func (t *Tasks) messagesDue() shard.Outcome {
+func (s *mail) expire() shard.Outcome {
 	var over []*Message
 	next := int64(math.MaxInt64)
-	for _, b := range t.mail.boxes {
+	for _, b := range s.boxes {
 		for _, m := range b.list {
-			if m.EndMillis <= t.now {
+			if m.EndMillis <= s.now {
 				over = append(over, m)
 			} else {
 				next = min(next, m.EndMillis)
@@ -397,28 +406,28 @@ func (t *Tasks) messagesDue() shard.Outcome {
 		}
 	}
 	if len(over) == 0 {
-		t.mail.setNext(next)
+		s.setNext(next)
 		return shard.Outcome{Code: shard.NotDue}
 	}
 	slices.SortFunc(over, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
 	if len(over) > MaxEnded {
-		next, over = t.now, over[:MaxEnded]
+		next, over = s.now, over[:MaxEnded]
 	}
 	for _, m := range over {
-		t.endMessage(m)
+		s.end(m)
 	}
-	t.mail.setNext(next)
+	s.setNext(next)
 	return shard.Outcome{}
 }
 
-// endMessage deletes a message. Only an unread one gets an audit record.
-func (t *Tasks) endMessage(m *Message) {
-	t.mail.drop(m)
+// end deletes a message. Only an unread one gets an audit record.
+func (s *mail) end(m *Message) {
+	s.drop(m)
 	if m.Read {
-		t.mail.changed = append(t.mail.changed, m.Number)
-		t.changes = wire.Mix(t.changes, m.Number)
+		s.changed = append(s.changed, m.Number)
+		s.changes = wire.Mix(s.changes, m.Number)
 	} else {
-		t.noteMessage(m, shard.VerbMessageEnd)
+		s.record(m, shard.VerbMessageEnd)
 	}
 }
 
@@ -440,9 +449,16 @@ func (s *mail) drop(m *Message) {
 	s.use(m.Fleet, -1, -len(m.Envelope))
 }
 
-// freezeMail encodes the rows that changed.
-func (t *Tasks) freezeMail() {
-	s := &t.mail
+// raise makes future message numbers greater than floor, so that none repeats a number of a lost history.
+func (s *mail) raise(floor uint64) {
+	if s.last < floor {
+		s.last = floor
+		s.changed = append(s.changed, floor) // makes freeze write the counter's row
+	}
+}
+
+// freeze adds the rows that changed to out.
+func (s *mail) freeze(out *rows) {
 	if len(s.changed) == 0 {
 		return
 	}
@@ -460,26 +476,26 @@ func (t *Tasks) freezeMail() {
 		name := seqRowName(number)
 		key := appendRowKey(nil, prefixMessage, &name)
 		if m := there[number]; m != nil {
-			t.rows.puts = append(t.rows.puts, shard.KV{key, m.appendRow(nil)})
+			out.puts = append(out.puts, shard.KV{key, m.appendRow(nil)})
 		} else {
-			t.rows.deletes = append(t.rows.deletes, key)
+			out.deletes = append(out.deletes, key)
 		}
 	}
-	t.rows.puts = append(t.rows.puts, shard.KV{appendRowKey(nil, prefixMessage, new([16]byte)), wire.AppendUint(nil, s.last)})
+	out.puts = append(out.puts, shard.KV{appendRowKey(nil, prefixMessage, new([16]byte)), wire.AppendUint(nil, s.last)})
 	s.changed = s.changed[:0]
 }
 
-func (t *Tasks) restoreMessage(name [16]byte, r *wire.Reader) {
+func (s *mail) restore(name [16]byte, r *wire.Reader) {
 	if name == ([16]byte{}) {
-		t.mail.last = r.Uint()
+		s.last = r.Uint()
 		return
 	}
 	m := new(Message)
-	if m.read(r); seqRowName(m.Number) != name || m.Number > t.mail.last {
+	if m.read(r); seqRowName(m.Number) != name || m.Number > s.last {
 		r.Fail("not a message of this shard")
 	}
 	if r.Err == nil {
-		t.mail.enter(m)
+		s.enter(m)
 	}
 }
 

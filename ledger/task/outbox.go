@@ -143,7 +143,7 @@ func (t *Tasks) freezeExtras() {
 	}
 	t.extras = t.extras[:0]
 	t.booked.freeze(&t.rows)
-	t.freezeMail()
+	t.mail.freeze(&t.rows)
 }
 
 // extraRow encodes an auxiliary row, or returns nil if it was deleted.
@@ -221,7 +221,7 @@ func (t *Tasks) restoreExtras() error {
 	if err = scan(prefixReservation, t.booked.restore); err != nil {
 		return err
 	}
-	return scan(prefixMessage, t.restoreMessage)
+	return scan(prefixMessage, t.mail.restore)
 }
 
 // digestExtras adds the auxiliary state to the shard's digest.

@@ -59,7 +59,7 @@ func (t *Tasks) rowPurgerOf(kind string) rowPurger {
 	case "key":
 		return rowPurger{t.fleetKeys, eachRow(t.purgeIdleKey)}
 	case "message":
-		return rowPurger{t.fleetMessages, t.purgeMessages}
+		return rowPurger{t.mail.ofFleet, t.purgeMail}
 	case "reservation":
 		return rowPurger{t.booked.ofFleet, eachRow(t.booked.purge)}
 	case "step_bytes":
@@ -225,9 +225,9 @@ func (t *Tasks) purgeIdleKey(c *PurgeTaskRows, row FleetRow) bool {
 	return true
 }
 
-func (t *Tasks) fleetMessages(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
+func (s *mail) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
 	var all []FleetRow
-	for _, box := range t.mail.boxes {
+	for _, box := range s.boxes {
 		for _, m := range box.list {
 			if m.Fleet == fleet {
 				all = append(all, FleetRow{Name: seqRowName(m.Number)})
@@ -237,14 +237,14 @@ func (t *Tasks) fleetMessages(fleet string, after [16]byte) ([]FleetRow, [16]byt
 	return pageOfRows(all, after)
 }
 
-// purgeMessages deletes messages by number. They are indexed by recipient, so it visits each one once.
-func (t *Tasks) purgeMessages(c *PurgeTaskRows) int {
+// purge deletes messages by number. They are indexed by recipient, so it visits each one once.
+func (s *mail) purge(c *PurgeTaskRows) int {
 	named := map[[16]byte]bool{}
 	for _, row := range c.Rows {
 		named[row.Name] = true
 	}
 	var found []*Message
-	for _, box := range t.mail.boxes {
+	for _, box := range s.boxes {
 		for _, m := range box.list {
 			if m.Fleet == c.Fleet && named[seqRowName(m.Number)] {
 				found = append(found, m)
@@ -253,11 +253,17 @@ func (t *Tasks) purgeMessages(c *PurgeTaskRows) int {
 	}
 	slices.SortFunc(found, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
 	for _, m := range found {
-		t.endMessage(m)
+		s.end(m)
 	}
-	t.mail.setNext(t.mail.next)
-	t.payloads.notePurged(prefixRange(prefixMessage))
+	s.setNext(s.next)
 	return len(found)
+}
+
+// purgeMail deletes messages, and asks for the older versions of their rows to be removed from the disk.
+func (t *Tasks) purgeMail(c *PurgeTaskRows) int {
+	deleted := t.mail.purge(c)
+	t.payloads.notePurged(prefixRange(prefixMessage))
+	return deleted
 }
 
 // fleetStepBytes finds a total that still counts the steps that damage has destroyed. Any other ends with its tasks.

@@ -39,9 +39,7 @@ func (t *Tasks) restored(c *shard.ClusterRestored) shard.Outcome {
 	if !c.Salvaged() {
 		t.unfenceBeyond(c.Shards)
 	}
-	if t.mail.last < c.EpochFloor {
-		t.mail.last, t.mail.changed = c.EpochFloor, append(t.mail.changed, c.EpochFloor)
-	}
+	t.mail.raise(c.EpochFloor)
 	t.eachPendingSpawn(func(l *Letter, c *Spawn) { // the lost history has probably delivered it
 		c.Restored = true
 		l.Command = c.Append(nil)

@@ -137,7 +137,8 @@ func (t *Tasks) reset() {
 	t.dirty, t.frozen, t.freeze, t.encoded, t.thawed, t.rows = nil, nil, 1, 0, 0, rows{}
 	t.keys, t.eras, t.oldIDs, t.renewal = bloom{}, nil, bloom{ids: true}, filterRenewal{}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
-	t.outbox, t.stuck, t.handed, t.extras, t.mail = outbox{}, nil, nil, nil, mail{}
+	t.outbox, t.stuck, t.handed, t.extras = outbox{}, nil, nil, nil
+	t.mail = mail{applyContext: &t.applyContext}
 	t.booked = reservations{applyContext: &t.applyContext}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.limits = limitTable{}
@@ -666,11 +667,11 @@ func (t *Tasks) decideAuxiliary(c shard.Command) shard.Outcome {
 	case *ExpireTombstones:
 		return t.expireTombstones(c)
 	case *MessageSend:
-		return t.messageSend(c)
+		return t.mail.send(c)
 	case *MessageRead:
-		return t.messageRead(c)
+		return t.mail.markRead(c)
 	case *MessagesDue:
-		return t.messagesDue()
+		return t.mail.expire()
 	case *KeySend:
 		return t.keySend(c)
 	case *KeyDelete:
