@@ -2,7 +2,6 @@ package task
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -158,28 +157,6 @@ func (t *Tasks) eraseCopies(c *EraseCopies) shard.Outcome {
 		t.payloads.notePurged(prefixRange(prefix))
 	}
 	return shard.Outcome{}
-}
-
-// erase deletes the unread messages about tasks. A message that was read has no content left.
-func (s *mail) erase(tasks []shard.TaskID) {
-	erased := make(map[shard.TaskID]bool, len(tasks))
-	for _, id := range tasks {
-		erased[id] = true
-	}
-	var found []*Message
-	for _, b := range s.boxes {
-		for _, m := range b.list {
-			if erased[m.Task] && !m.Read {
-				found = append(found, m)
-			}
-		}
-	}
-	slices.SortFunc(found, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
-	for _, m := range found {
-		s.drop(m)
-		s.record(m, shard.VerbMessageEnd)
-	}
-	s.setNext(s.next)
 }
 
 // copyKeyPrefix starts the idempotency key of a task that holds a copy of its parent's data, and is erased with it.

@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -34,19 +33,6 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 	t.rec = shard.Record{Verb: shard.VerbClockStep, Index: t.index, TimeMillis: t.now, Detail: step.Detail()}
 	t.journal.Write(&t.rec)
 	return shard.Outcome{}
-}
-
-func (s *mail) postpone(step shard.SkippedTime) {
-	var sum uint64 // a sum, because map order is not deterministic
-	for _, b := range s.boxes {
-		for i, old := range b.list {
-			if m := *old; step.Postpone(&m.EndMillis) { // copy: readers may hold the old message
-				b.list[i], s.changed = &m, append(s.changed, m.Number)
-				sum += wire.Mix(m.Number, uint64(m.EndMillis))
-			}
-		}
-	}
-	s.changes = wire.Mix(s.changes, sum)
 }
 
 // timed reports whether an unfinished task has a time that postponeTasks may change.

@@ -225,40 +225,6 @@ func (t *Tasks) purgeIdleKey(c *PurgeTaskRows, row FleetRow) bool {
 	return true
 }
 
-func (s *mail) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
-	var all []FleetRow
-	for _, box := range s.boxes {
-		for _, m := range box.list {
-			if m.Fleet == fleet {
-				all = append(all, FleetRow{Name: seqRowName(m.Number)})
-			}
-		}
-	}
-	return pageOfRows(all, after)
-}
-
-// purge deletes messages by number. They are indexed by recipient, so it visits each one once.
-func (s *mail) purge(c *PurgeTaskRows) int {
-	named := map[[16]byte]bool{}
-	for _, row := range c.Rows {
-		named[row.Name] = true
-	}
-	var found []*Message
-	for _, box := range s.boxes {
-		for _, m := range box.list {
-			if m.Fleet == c.Fleet && named[seqRowName(m.Number)] {
-				found = append(found, m)
-			}
-		}
-	}
-	slices.SortFunc(found, func(a, b *Message) int { return cmp.Compare(a.Number, b.Number) })
-	for _, m := range found {
-		s.end(m)
-	}
-	s.setNext(s.next)
-	return len(found)
-}
-
 // purgeMail deletes messages, and asks for the older versions of their rows to be removed from the disk.
 func (t *Tasks) purgeMail(c *PurgeTaskRows) int {
 	deleted := t.mail.purge(c)
