@@ -218,6 +218,6 @@ func (t *Tasks) sendOutcome(e *entry, to StepRef) {
 	case shard == t.shard:
 		t.childReport(r, classes, e.saltFor())
 	default:
-		t.sendToShard(shard, &TakeClasses{ID: to.Parent, Classes: classes, Salt: e.saltFor(), Report: r})
+		t.outbox.send(shard, &TakeClasses{ID: to.Parent, Classes: classes, Salt: e.saltFor(), Report: r})
 	}
 }

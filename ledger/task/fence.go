@@ -136,5 +136,5 @@ func (t *Tasks) forwardSpawn(c Spawn) {
 	}
 	binary.BigEndian.PutUint16(id[:], uint16(t.nextOwner([]byte(s.Fleet), []byte(s.Key))))
 	c.Task = task.Append(nil)
-	t.sendToShard(id.Shard(), &c)
+	t.outbox.send(id.Shard(), &c)
 }

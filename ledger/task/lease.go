@@ -131,7 +131,7 @@ func (t *Tasks) pin(c *Pin) shard.Outcome {
 	if old != nil && !old.IsWait() {
 		t.noteCached(i, e)
 	}
-	t.extras = append(t.extras, extra{prefix: prefixPin, name: c.ID})
+	t.extras.add(prefixPin, c.ID)
 	return e.outcome(shard.OK, false)
 }
 
@@ -159,7 +159,7 @@ func (t *Tasks) unpin(c *Unpin) shard.Outcome {
 func (t *Tasks) dropPin(e *entry) {
 	if p := t.pins.byTask[e.id]; p != nil && (!e.open() || e.epoch != p.Epoch) {
 		t.pins.remove(p)
-		t.extras = append(t.extras, extra{prefix: prefixPin, name: e.id})
+		t.extras.add(prefixPin, e.id)
 	}
 }
 

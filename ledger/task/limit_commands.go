@@ -170,7 +170,7 @@ func (t *Tasks) decideLimit(c shard.Command) (o shard.Outcome) {
 	case *LimitGrant:
 		return t.limitGrant(c)
 	case *LimitRecount:
-		t.sendToShard(c.Home, &LimitHolders{Shard: t.shard, Holds: t.slotHolders(c.Home)})
+		t.outbox.send(c.Home, &LimitHolders{Shard: t.shard, Holds: t.slotHolders(c.Home)})
 	case *LimitHolders:
 		t.limitHolders(c)
 	case *LimitsDue:

@@ -264,7 +264,7 @@ func (t *Tasks) addRequest(c *LimitUse) *request {
 }
 
 func (t *Tasks) sendGrant(q *request, revoke bool) {
-	t.sendToShard(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: revoke, Keep: q.key.of.rule.Unfinished})
+	t.outbox.send(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: revoke, Keep: q.key.of.rule.Unfinished})
 }
 
 // nextRequest returns the request whose turn it is, or nil if the limit admits none.
@@ -412,7 +412,7 @@ func (t *Tasks) saveLimitRow(prefix byte, row *limitRow, value []byte) {
 	if value != nil {
 		t.row = value[:0] // keep the scratch buffer
 	}
-	t.extras = append(t.extras, extra{prefix: prefix, name: row.name})
+	t.extras.add(prefix, row.name)
 }
 
 func (s *limitTable) rehash(row *limitRow, value []byte) {
@@ -644,14 +644,7 @@ func (t *Tasks) postponeLimits(step shard.SkippedTime, since int64) {
 //
 // The starts after the backup are lost, so a limit with a rate also grants no start for one window.
 func (t *Tasks) resetLimitsAfterRestore(shards uint32) {
-	t.outbox.letters = slices.DeleteFunc(t.outbox.letters, func(l Letter) bool {
-		k := wire.Kind(l.Command[1])
-		if k < kindLimitPut || k > kindLimitHolders {
-			return false
-		}
-		t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(l.Seq)})
-		return true
-	})
+	t.outbox.discard(kindLimitPut, kindLimitHolders)
 	s := &t.limits
 	if s.meta.hash == 0 {
 		return
@@ -662,7 +655,7 @@ func (t *Tasks) resetLimitsAfterRestore(shards uint32) {
 	s.asOf, s.uncounted = 0, nil
 	for shard := uint32(1); shard < shards; shard++ {
 		s.uncounted = append(s.uncounted, shard)
-		t.sendToShard(shard, &LimitRecount{Home: t.shard})
+		t.outbox.send(shard, &LimitRecount{Home: t.shard})
 	}
 	t.saveLimitRow(prefixLimit, &s.meta, s.appendMeta(t.row[:0]))
 	for _, l := range s.limits {

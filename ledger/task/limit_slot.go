@@ -89,11 +89,11 @@ func (t *Tasks) withSlot(e *entry, to shard.State) shard.State {
 		t.freeSlot(e)
 		s.Round = max(s.Round, uint32(t.losses.Last().EpochFloor>>EpochTermShift)) // the home shard may remember lost rounds
 		s.Round, s.State, s.Leased = s.Round+1, SlotWaiting, false
-		t.sendToShard(e.x.Terms.Limit.Home, e.slotRequest(s.asking()))
+		t.outbox.send(e.x.Terms.Limit.Home, e.slotRequest(s.asking()))
 		return shard.StateSubmitted
 	case to == shard.StateRunning && s.State == SlotGranted:
 		if !s.Resume {
-			t.sendToShard(e.x.Terms.Limit.Home, &LimitUse{ID: e.id, Round: s.Round, Phase: LimitBegun})
+			t.outbox.send(e.x.Terms.Limit.Home, &LimitUse{ID: e.id, Round: s.Round, Phase: LimitBegun})
 		}
 		s.State, s.Leased, s.Resume = SlotInUse, true, false
 	case to == shard.StateRunning: // a steal or a handoff passes the slot on
@@ -122,7 +122,7 @@ func (e *entry) slotRequest(phase LimitPhase) *LimitUse {
 func (t *Tasks) freeSlot(e *entry) {
 	if s := &e.x.Slot; s.State != SlotNone {
 		s.State = SlotNone
-		t.sendToShard(e.x.Terms.Limit.Home, &LimitUse{ID: e.id, Round: s.Round, Phase: s.ending()})
+		t.outbox.send(e.x.Terms.Limit.Home, &LimitUse{ID: e.id, Round: s.Round, Phase: s.ending()})
 	}
 }
 
@@ -143,13 +143,13 @@ func (s Slot) ending() LimitPhase {
 func (t *Tasks) limitGrant(c *LimitGrant) shard.Outcome {
 	i, e := t.find(c.ID)
 	if e == nil || e.x == nil || e.x.Terms.Limit == nil || e.x.Slot.Round != c.Round {
-		t.sendToShard(c.Home, &LimitUse{ID: c.ID, Round: c.Round, Phase: LimitOver}) // whether it was leased is no longer known
+		t.outbox.send(c.Home, &LimitUse{ID: c.ID, Round: c.Round, Phase: LimitOver}) // whether it was leased is no longer known
 		return shard.Outcome{Code: shard.NotDue, ID: c.ID}
 	}
 	s, name := &e.x.Slot, e.x.Terms.Limit.Name
 	switch {
 	case s.State == SlotNone:
-		t.sendToShard(c.Home, &LimitUse{ID: c.ID, Round: c.Round, Phase: s.ending()})
+		t.outbox.send(c.Home, &LimitUse{ID: c.ID, Round: c.Round, Phase: s.ending()})
 		return e.outcome(shard.NotDue, false)
 	case s.State == SlotInUse, s.State == SlotGranted && !c.Revoke:
 		return e.outcome(shard.OK, true)
@@ -199,7 +199,7 @@ func (t *Tasks) askAgainAfterRestore() {
 		e := t.entryForUpdate(i)
 		switch s := &e.x.Slot; s.State {
 		case SlotInUse:
-			t.sendToShard(e.x.Terms.Limit.Home, e.slotRequest(LimitHold))
+			t.outbox.send(e.x.Terms.Limit.Home, e.slotRequest(LimitHold))
 		case SlotWaiting:
 			s.State = SlotNone
 			t.withSlot(e, shard.StateReady)

@@ -21,8 +21,13 @@ type Letter struct {
 	Command []byte
 }
 
-// outbox holds unacknowledged cross-shard messages, sorted by Seq.
+// outbox is the component that keeps cross-shard messages until they are acknowledged.
+//
+// It owns the letters, sorted by Seq, and their numbers. It needs only the list of changed rows. The sender decides what
+// a letter says, and the shard leader delivers it.
 type outbox struct {
+	changed *changedRows
+
 	last    uint64 // highest Seq assigned
 	letters []Letter
 }
@@ -50,6 +55,13 @@ type extra struct {
 	era    uint32 // for key rows only
 }
 
+// changedRows lists the rows that the next Freeze must write or delete, possibly with duplicates.
+type changedRows []extra
+
+func (c *changedRows) add(prefix byte, name [16]byte) {
+	*c = append(*c, extra{prefix: prefix, name: name})
+}
+
 func seqRowName(seq uint64) (name [16]byte) {
 	binary.BigEndian.PutUint64(name[8:], seq)
 	return name
@@ -74,7 +86,8 @@ func (l Letter) IsSagaAsk() bool { return len(l.Command) > 1 && wire.Kind(l.Comm
 // Stuck returns the IDs of tasks with an unresolved failed rollback, in ascending order.
 func (t *Tasks) Stuck() []shard.TaskID { return slices.Clone(t.stuck) }
 
-func (t *Tasks) sendToShard(shard uint32, c shard.Command) {
+// send queues a command for a shard. It panics for a kind that reconcile.go cannot repair after a loss of history.
+func (o *outbox) send(shard uint32, c shard.Command) {
 	message := c
 	if wrapper, ok := c.(*TakeClasses); ok && wrapper.Report != nil { // the repair of a report also sends its classes
 		message = wrapper.Report
@@ -82,32 +95,85 @@ func (t *Tasks) sendToShard(shard uint32, c shard.Command) {
 	if !reconciled[message.CommandKind()] {
 		panic(fmt.Sprintf("ledger: invariant: no entry of links repairs a lost message of kind %d", c.CommandKind()))
 	}
-	t.outbox.last++
-	t.outbox.letters = append(t.outbox.letters, Letter{Seq: t.outbox.last, Shard: shard, Command: c.Append(nil)})
-	t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(t.outbox.last)}, extra{prefix: prefixOutbox})
+	o.last++
+	o.letters = append(o.letters, Letter{Seq: o.last, Shard: shard, Command: c.Append(nil)})
+	o.touch(o.last)
+	o.touch(0)
 }
 
-func (t *Tasks) ack(c *Ack) shard.Outcome {
+// touch marks a letter's row as changed. Number 0 is the row of the counter.
+func (o *outbox) touch(seq uint64) { o.changed.add(prefixOutbox, seqRowName(seq)) }
+
+func (o *outbox) ack(c *Ack) shard.Outcome {
 	seqs := slices.Clone(c.Seqs)
 	slices.Sort(seqs)
-	letters, end := t.outbox.letters, 0
+	letters, end := o.letters, 0
 	for len(seqs) > 0 && end < len(letters) && letters[end].Seq <= seqs[len(seqs)-1] {
 		end++
 	}
 	first := end // the remaining letters move towards the end, so that the cost does not depend on the later ones
 	for i := end - 1; i >= 0; i-- {
 		if _, ok := slices.BinarySearch(seqs, letters[i].Seq); ok {
-			t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(letters[i].Seq)})
+			o.touch(letters[i].Seq)
 			continue
 		}
 		first--
 		letters[first] = letters[i]
 	}
 	clear(letters[:first])
-	if t.outbox.letters = letters[first:]; first == len(letters) {
-		t.outbox.letters = nil
+	if o.letters = letters[first:]; first == len(letters) {
+		o.letters = nil
 	}
 	return shard.Outcome{Replayed: first == 0}
+}
+
+// discard deletes the letters whose command kind is between first and last, inclusive.
+func (o *outbox) discard(first, last wire.Kind) {
+	o.letters = slices.DeleteFunc(o.letters, func(l Letter) bool {
+		k := wire.Kind(l.Command[1])
+		if k < first || k > last {
+			return false
+		}
+		o.touch(l.Seq)
+		return true
+	})
+}
+
+// row encodes a row for the checkpoint, or returns nil if it was deleted.
+func (o *outbox) row(name [16]byte) []byte {
+	if name == [16]byte{} {
+		return wire.AppendUint(nil, o.last)
+	}
+	seq := binary.BigEndian.Uint64(name[8:])
+	i, ok := slices.BinarySearchFunc(o.letters, seq, func(l Letter, seq uint64) int { return cmp.Compare(l.Seq, seq) })
+	if !ok {
+		return nil
+	}
+	return wire.AppendBytes(wire.AppendUint(nil, uint64(o.letters[i].Shard)), o.letters[i].Command)
+}
+
+func (o *outbox) restore(name [16]byte, r *wire.Reader) {
+	seq := binary.BigEndian.Uint64(name[8:])
+	if name == ([16]byte{}) {
+		o.last = r.Uint()
+		return
+	}
+	l := Letter{Seq: seq, Shard: r.Uint32(), Command: wire.Clone(r.View())}
+	if _, err := DecodeCommand(l.Command); err != nil || seq > o.last {
+		r.Fail("a cross-shard message that was never queued")
+	}
+	o.letters = append(o.letters, l)
+}
+
+// digest adds the counter and the letters to the shard's digest.
+func (o *outbox) digest(h uint64) uint64 {
+	if o.last > 0 {
+		h = wire.Mix(h, o.last)
+	}
+	for i := range o.letters {
+		h = wire.HashBytes(wire.Mix(h, o.letters[i].Seq), o.letters[i].Command)
+	}
+	return h
 }
 
 // setStuck adds a task to the list of failed rollbacks, or removes it.
@@ -121,7 +187,7 @@ func (t *Tasks) setStuck(e *entry, on bool) {
 	} else {
 		t.stuck = slices.Delete(slices.Clone(t.stuck), i, i+1)
 	}
-	t.extras = append(t.extras, extra{prefix: prefixStuck, name: e.id})
+	t.extras.add(prefixStuck, e.id)
 }
 
 // freezeExtras encodes the auxiliary rows that changed.
@@ -162,15 +228,8 @@ func (t *Tasks) extraRow(x extra) []byte {
 			return []byte{1}
 		}
 		return nil
-	case x.name == [16]byte{}:
-		return wire.AppendUint(nil, t.outbox.last)
 	}
-	seq := binary.BigEndian.Uint64(x.name[8:])
-	i, ok := slices.BinarySearchFunc(t.outbox.letters, seq, func(l Letter, seq uint64) int { return cmp.Compare(l.Seq, seq) })
-	if !ok {
-		return nil
-	}
-	return wire.AppendBytes(wire.AppendUint(nil, uint64(t.outbox.letters[i].Shard)), t.outbox.letters[i].Command)
+	return t.outbox.row(x.name)
 }
 
 // restoreExtras loads the auxiliary rows from the checkpoint.
@@ -191,22 +250,10 @@ func (t *Tasks) restoreExtras() error {
 		})
 		return cmp.Or(err, bad)
 	}
-	err := scan(prefixOutbox, func(name [16]byte, r *wire.Reader) {
-		seq := binary.BigEndian.Uint64(name[8:])
-		if name == ([16]byte{}) {
-			t.outbox.last = r.Uint()
-			return
-		}
-		l := Letter{Seq: seq, Shard: r.Uint32(), Command: wire.Clone(r.View())}
-		if _, err := DecodeCommand(l.Command); err != nil || seq > t.outbox.last {
-			r.Fail("a cross-shard message that was never queued")
-		}
-		t.outbox.letters = append(t.outbox.letters, l)
-	})
-	if err != nil {
+	if err := scan(prefixOutbox, t.outbox.restore); err != nil {
 		return err
 	}
-	err = scan(prefixStuck, func(name [16]byte, r *wire.Reader) {
+	err := scan(prefixStuck, func(name [16]byte, r *wire.Reader) {
 		if r.U8() != 1 {
 			r.Fail("invalid failed-rollback marker")
 		}
@@ -226,12 +273,7 @@ func (t *Tasks) restoreExtras() error {
 
 // digestExtras adds the auxiliary state to the shard's digest.
 func (t *Tasks) digestExtras(h uint64) uint64 {
-	if t.outbox.last > 0 {
-		h = wire.Mix(h, t.outbox.last)
-	}
-	for i := range t.outbox.letters {
-		h = wire.HashBytes(wire.Mix(h, t.outbox.letters[i].Seq), t.outbox.letters[i].Command)
-	}
+	h = t.outbox.digest(h)
 	h += t.schedules.sum
 	for i := range t.stuck {
 		h = wire.HashBytes(h, t.stuck[i][:])

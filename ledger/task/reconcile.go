@@ -15,7 +15,7 @@ import (
 // The repair needs no comparison. The shard that lost history and all others repeat the requests that still await
 // a response, and the receiver responds from the state that it has. Invariants:
 //
-//   - Every kind of cross-shard message belongs to an entry of links. sendToShard rejects any other.
+//   - Every kind of cross-shard message belongs to an entry of links. outbox.send rejects any other.
 //   - A repair is harmless on an intact link, so it may be repeated.
 //   - The result does not depend on which finished tasks are in memory.
 
@@ -70,13 +70,13 @@ func (g *gap) affects(other shard.TaskID) bool { return g.own || other.Shard() =
 
 func (t *Tasks) newGap(c Reconcile) *gap {
 	g := &gap{Reconcile: c, own: c.Shard == t.shard, spawning: map[StepRef]bool{}}
-	t.eachPendingSpawn(func(_ *Letter, c *Spawn) { g.spawning[c.StepRef] = true })
+	t.outbox.eachPendingSpawn(func(_ *Letter, c *Spawn) { g.spawning[c.StepRef] = true })
 	return g
 }
 
-func (t *Tasks) eachPendingSpawn(fn func(*Letter, *Spawn)) {
-	for k := range t.outbox.letters {
-		if l := &t.outbox.letters[k]; wire.Kind(l.Command[1]) == kindSpawn {
+func (o *outbox) eachPendingSpawn(fn func(*Letter, *Spawn)) {
+	for k := range o.letters {
+		if l := &o.letters[k]; wire.Kind(l.Command[1]) == kindSpawn {
 			fn(l, mustRead(DecodeCommand(l.Command)).(*Spawn))
 		}
 	}
@@ -163,7 +163,7 @@ func (t *Tasks) reconcileChildren(e *entry, g *gap) {
 	}
 	for _, p := range e.steps.parents {
 		if g.affects(p.Parent) && p.Parent.Shard() != t.shard {
-			t.sendToShard(p.Parent.Shard(), &ChildReport{StepRef: p.StepRef, Child: e.id, State: StepOpen})
+			t.outbox.send(p.Parent.Shard(), &ChildReport{StepRef: p.StepRef, Child: e.id, State: StepOpen})
 		}
 	}
 	for _, o := range e.steps.open {
@@ -174,9 +174,9 @@ func (t *Tasks) reconcileChildren(e *entry, g *gap) {
 		switch ref := (StepRef{e.id, s.Name, s.First}); {
 		case g.spawning[ref]:
 		case s.Child.IsZero() && s.OpenMillis <= g.ToMillis: // the step does not even know the child's shard
-			t.sendToShard(t.shard, lostChild(ref, s.Child))
+			t.outbox.send(t.shard, lostChild(ref, s.Child))
 		case !s.Child.IsZero() && g.affects(s.Child):
-			t.sendToShard(s.Child.Shard(), &Spawn{StepRef: ref, Child: s.Child, Restored: true})
+			t.outbox.send(s.Child.Shard(), &Spawn{StepRef: ref, Child: s.Child, Restored: true})
 		}
 	}
 }
@@ -193,7 +193,7 @@ func (t *Tasks) reconcileSuccessors(e *entry, g *gap) {
 	}
 	t.eachStep(e, func(s *Step) {
 		if s.Detached && !s.Unreached && !s.Effect && s.State == StepDone && g.affects(s.Child) && s.Millis > e.completed && s.Millis >= g.FromMillis {
-			t.sendToShard(g.Shard, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child, Restored: true})
+			t.outbox.send(g.Shard, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child, Restored: true})
 		}
 	})
 }
@@ -272,9 +272,9 @@ func (t *Tasks) reconcileSaga(e *entry, g *gap) {
 		switch {
 		case !g.affects(step):
 		case k < int(e.x.Next) && duringGap:
-			t.sendToShard(step.Shard(), &Rollback{ID: step, By: "saga", Reason: historyLost, Saga: e.id})
+			t.outbox.send(step.Shard(), &Rollback{ID: step, By: "saga", Reason: historyLost, Saga: e.id})
 		case k == int(e.x.Next) && (e.state == shard.StateRollingBack || e.state == shard.StateFailed):
-			t.sendToShard(step.Shard(), &Rollback{ID: step, By: "saga", Saga: e.id})
+			t.outbox.send(step.Shard(), &Rollback{ID: step, By: "saga", Saga: e.id})
 		}
 	}
 }
@@ -311,7 +311,7 @@ func (t *Tasks) reconcileSagaRequest(e *entry, g *gap) {
 		end = own.FromMillis
 	}
 	if e.x != nil && t.requestsSaga(e) && !g.own && e.completed >= max(g.FromMillis-sagaDeliveryMillis, end-sagaRecentMillis) {
-		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: e.id})
+		t.outbox.send(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: e.id})
 	}
 }
 
@@ -325,9 +325,9 @@ func (t *Tasks) reconcileSlots(g *gap) {
 		switch e := t.slab.at(i); {
 		case e.x.Terms.Limit.Home != g.Shard:
 		case e.x.Slot.State == SlotWaiting:
-			t.sendToShard(g.Shard, e.slotRequest(e.x.Slot.asking()))
+			t.outbox.send(g.Shard, e.slotRequest(e.x.Slot.asking()))
 		default:
-			t.sendToShard(g.Shard, e.slotRequest(LimitHold))
+			t.outbox.send(g.Shard, e.slotRequest(LimitHold))
 		}
 	}
 	t.repeatGrants(false, func(q *request) bool {

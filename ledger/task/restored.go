@@ -40,15 +40,15 @@ func (t *Tasks) restored(c *shard.ClusterRestored) shard.Outcome {
 		t.unfenceBeyond(c.Shards)
 	}
 	t.mail.raise(c.EpochFloor)
-	t.eachPendingSpawn(func(l *Letter, c *Spawn) { // the lost history has probably delivered it
+	t.outbox.eachPendingSpawn(func(l *Letter, c *Spawn) { // the lost history has probably delivered it
 		c.Restored = true
 		l.Command = c.Append(nil)
-		t.extras = append(t.extras, extra{prefix: prefixOutbox, name: seqRowName(l.Seq)})
+		t.outbox.touch(l.Seq)
 	})
 	notice := Reconcile{t.shard, loss.FromMillis, loss.ToMillis}
 	for shard := uint32(1); shard < c.Shards; shard++ {
 		if shard != t.shard {
-			t.sendToShard(shard, &notice)
+			t.outbox.send(shard, &notice)
 		}
 	}
 	t.reconcile(notice, t.linkedTasks(true))

@@ -144,7 +144,7 @@ func (t *Tasks) scheduleAdvance(c *ScheduleAdvance) (o shard.Outcome) {
 	}
 	name := scheduleRowName(c.Fleet, c.Name)
 	t.schedules.set(name, next)
-	t.extras = append(t.extras, extra{prefix: prefixSchedule, name: name})
+	t.extras.add(prefixSchedule, name)
 	for _, skip := range c.Skips {
 		t.journal.Write(&shard.Record{Index: t.index, TimeMillis: t.now, Verb: shard.VerbScheduleSkip, Fleet: c.Fleet,
 			Detail: wire.Cut(t.journal.RecordText(c.Name+": "+skip), wire.MaxDetailBytes)})

@@ -72,7 +72,7 @@ type Tasks struct {
 	outbox outbox         // unacknowledged cross-shard messages
 	stuck  []shard.TaskID // tasks with an unresolved failed rollback; ascending
 	handed []shard.TaskID // unfinished tasks that have handoffs; ascending
-	extras []extra        // auxiliary rows changed since the last Freeze
+	extras changedRows    // auxiliary rows changed since the last Freeze
 	todo   []shard.TaskID // tasks finished by the current command, pending notification
 
 	booked reservations
@@ -137,7 +137,8 @@ func (t *Tasks) reset() {
 	t.dirty, t.frozen, t.freeze, t.encoded, t.thawed, t.rows = nil, nil, 1, 0, 0, rows{}
 	t.keys, t.eras, t.oldIDs, t.renewal = bloom{}, nil, bloom{ids: true}, filterRenewal{}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
-	t.outbox, t.stuck, t.handed, t.extras = outbox{}, nil, nil, nil
+	t.stuck, t.handed, t.extras = nil, nil, nil
+	t.outbox = outbox{changed: &t.extras}
 	t.mail = mail{applyContext: &t.applyContext}
 	t.booked = reservations{applyContext: &t.applyContext}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
@@ -626,7 +627,7 @@ func (t *Tasks) decideTxn(k wire.Kind, r *wire.Reader) shard.Outcome {
 	case *Dependency:
 		return t.dependency(c.ID, c.On, c.State)
 	case *Ack:
-		return t.ack(c)
+		return t.outbox.ack(c)
 	}
 	return t.decideAuxiliary(c)
 }

@@ -75,7 +75,7 @@ func (t *Tasks) requestChild(e *entry, c *Spawn, place string, detached bool) {
 		}
 	}
 	if shard := childID(c.Task, c.Child).Shard(); shard != t.shard {
-		t.sendToShard(shard, c)
+		t.outbox.send(shard, c)
 		return
 	}
 	t.spawn(c)
@@ -206,7 +206,7 @@ func (t *Tasks) mayUndoFor(e *entry, caller shard.TaskID) bool {
 
 func (t *Tasks) sendReport(c *ChildReport) {
 	if shard := c.Parent.Shard(); shard != t.shard {
-		t.sendToShard(shard, c)
+		t.outbox.send(shard, c)
 		return
 	}
 	t.childReport(c, nil, [16]byte{})
@@ -306,7 +306,7 @@ func (t *Tasks) childFinished(i uint32, e *entry, s *Step, c *ChildReport) {
 
 func (t *Tasks) sendRelease(c *ChildRelease) {
 	if shard := c.Child.Shard(); shard != t.shard {
-		t.sendToShard(shard, c)
+		t.outbox.send(shard, c)
 		return
 	}
 	t.childRelease(c)

@@ -22,7 +22,7 @@ func (t *Tasks) sendUndoChild(c *UndoChild) {
 		shard = c.Parent.Shard()
 	}
 	if shard != t.shard {
-		t.sendToShard(shard, c)
+		t.outbox.send(shard, c)
 		return
 	}
 	t.undoChild(c)
@@ -165,7 +165,7 @@ func (t *Tasks) reconcileUndo(e *entry, g *gap) {
 	if !g.own && e.everUndone() {
 		t.eachStep(e, func(s *Step) {
 			if s.Effect && s.Undone && s.childRound != givenUpRound && g.affects(s.Child) {
-				t.sendToShard(g.Shard, &UndoChild{Parent: e.id, Child: s.Child, Whole: true})
+				t.outbox.send(g.Shard, &UndoChild{Parent: e.id, Child: s.Child, Whole: true})
 			}
 		})
 	}
@@ -173,12 +173,12 @@ func (t *Tasks) reconcileUndo(e *entry, g *gap) {
 		return
 	}
 	if claim := t.awaitedClaim(e); claim != nil { // it may have been at any shard
-		t.sendToShard(claim.Child.Shard(), claim)
+		t.outbox.send(claim.Child.Shard(), claim)
 		return
 	}
 	switch c := t.awaitedUndoChild(e); {
 	case c != nil && g.affects(c.Child):
-		t.sendToShard(c.Child.Shard(), c)
+		t.outbox.send(c.Child.Shard(), c)
 	case c == nil && e.recovery().undo.busy && t.missing(e.x.Rollback):
 		t.startUndoItem(t.find(e.id))
 	default:

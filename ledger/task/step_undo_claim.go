@@ -148,7 +148,7 @@ func (t *Tasks) sendClaim(c *UndoClaim) {
 		to = c.At
 	}
 	if to.Shard() != t.shard {
-		t.sendToShard(to.Shard(), c)
+		t.outbox.send(to.Shard(), c)
 		return
 	}
 	t.undoClaim(c)

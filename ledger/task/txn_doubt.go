@@ -89,7 +89,7 @@ func (t *Tasks) inquire(i uint32, e *entry) {
 		t.touch(i, e)
 	case e.failedUnverifiably() && x.Terms.OnFailureAll && x.Saga.IsZero() && !x.Cancel: // the failure is final
 		t.undo(i, e, "", "it has failed, and nobody can tell whether it happened")
-		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: e.id})
+		t.outbox.send(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: e.id})
 	case e.failedUnverifiably() && x.Terms.OnFailure:
 		t.undo(i, e, "", "it has failed, and nobody can tell whether it happened")
 	case x.Terms.Rollback.Declared() && x.Terms.OnUnknown && !x.Inquiry.Restored: // after a restore, there is no evidence that the task started
@@ -276,7 +276,7 @@ func (t *Tasks) notifyFinished(id shard.TaskID) {
 		t.notifySaga(x.Saga, id, e.state, x.Stuck)
 	}
 	if t.requestsSaga(e) {
-		t.sendToShard(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
+		t.outbox.send(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: id})
 	}
 	t.answerUndoRequests(e)
 }

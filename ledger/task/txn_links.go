@@ -47,7 +47,7 @@ func (x *Txn) waitFor(after []byte) {
 // await subscribes e to the outcome of the given dependency.
 func (t *Tasks) await(e *entry, on shard.TaskID) {
 	if on.Shard() != t.shard {
-		t.sendToShard(on.Shard(), &Watch{ID: on, Dependent: e.id})
+		t.outbox.send(on.Shard(), &Watch{ID: on, Dependent: e.id})
 		return
 	}
 	if state, over := t.watchLocal(on, e.id); over {
@@ -98,7 +98,7 @@ func (t *Tasks) watch(c *Watch) shard.Outcome {
 
 func (t *Tasks) notifyDependent(dependent, on shard.TaskID, state shard.State) {
 	if dependent.Shard() != t.shard {
-		t.sendToShard(dependent.Shard(), &Dependency{ID: dependent, On: on, State: state})
+		t.outbox.send(dependent.Shard(), &Dependency{ID: dependent, On: on, State: state})
 		return
 	}
 	t.dependency(dependent, on, state)
@@ -183,7 +183,7 @@ func (t *Tasks) advance(i uint32, e *entry) {
 	for int(x.Next) < len(x.Steps) {
 		step := x.Steps[x.Next]
 		if step.Shard() != t.shard {
-			t.sendToShard(step.Shard(), &Rollback{ID: step, By: "saga", Saga: e.id})
+			t.outbox.send(step.Shard(), &Rollback{ID: step, By: "saga", Saga: e.id})
 			t.touch(i, e)
 			return
 		}
@@ -322,7 +322,7 @@ func (t *Tasks) verifiesBeforeUndo(i uint32, e *entry, saga shard.TaskID) bool {
 
 func (t *Tasks) notifySaga(saga, step shard.TaskID, state shard.State, stuck bool) {
 	if saga.Shard() != t.shard {
-		t.sendToShard(saga.Shard(), &StepEnded{Saga: saga, Step: step, State: state, Stuck: stuck})
+		t.outbox.send(saga.Shard(), &StepEnded{Saga: saga, Step: step, State: state, Stuck: stuck})
 		return
 	}
 	t.stepEnded(saga, step, state, stuck)

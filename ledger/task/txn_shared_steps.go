@@ -59,7 +59,7 @@ func (t *Tasks) askForSaga(id, child shard.TaskID, depth uint32) {
 		p.round++
 		c.Caller, c.Round, c.Session = p.saga, p.round, e.session()
 	})
-	t.sendToShard(child.Shard(), c)
+	t.outbox.send(child.Shard(), c)
 }
 
 // reconcileSagaPoll restarts a poll, whose message may have been at any shard.
