@@ -283,3 +283,19 @@ func (t *Tasks) digestExtras(h uint64) uint64 {
 
 // Ack removes delivered messages from the outbox.
 type Ack struct{ Seqs []uint64 }
+
+func (o *outbox) eachPendingSpawn(fn func(*Letter, *Spawn)) {
+	for k := range o.letters {
+		if l := &o.letters[k]; wire.Kind(l.Command[1]) == kindSpawn {
+			fn(l, mustRead(DecodeCommand(l.Command)).(*Spawn))
+		}
+	}
+}
+
+// OutboxRange returns the Seq of the oldest unacknowledged message, or last+1, and the highest Seq assigned.
+func (t *Tasks) OutboxRange() (first, last uint64) {
+	if len(t.outbox.letters) == 0 {
+		return t.outbox.last + 1, t.outbox.last
+	}
+	return t.outbox.letters[0].Seq, t.outbox.last
+}

@@ -268,11 +268,3 @@ func (t *Tasks) fleetLimits(fleet string, after [16]byte) ([]FleetRow, [16]byte,
 	}
 	return pageOfRows(all, after)
 }
-
-// OutboxRange returns the Seq of the oldest unacknowledged message, or last+1, and the highest Seq assigned.
-func (t *Tasks) OutboxRange() (first, last uint64) {
-	if len(t.outbox.letters) == 0 {
-		return t.outbox.last + 1, t.outbox.last
-	}
-	return t.outbox.letters[0].Seq, t.outbox.last
-}

@@ -74,14 +74,6 @@ func (t *Tasks) newGap(c Reconcile) *gap {
 	return g
 }
 
-func (o *outbox) eachPendingSpawn(fn func(*Letter, *Spawn)) {
-	for k := range o.letters {
-		if l := &o.letters[k]; wire.Kind(l.Command[1]) == kindSpawn {
-			fn(l, mustRead(DecodeCommand(l.Command)).(*Spawn))
-		}
-	}
-}
-
 // peerLostHistory repairs the links with a shard that has lost history.
 func (t *Tasks) peerLostHistory(c *Reconcile) shard.Outcome {
 	t.restoredAt = max(t.restoredAt, c.ToMillis)
