@@ -29,7 +29,7 @@ func (t *Tasks) clockStep(x *ClockStepSince) shard.Outcome {
 	t.postponeKeys(step)
 	t.postponeTasks(step, x.SinceMillis)
 	step.Postpone(&t.promises.untilMillis)
-	t.postponeLimits(step, x.SinceMillis)
+	t.limits.postpone(step, x.SinceMillis)
 	t.rec = shard.Record{Verb: shard.VerbClockStep, Index: t.index, TimeMillis: t.now, Detail: step.Detail()}
 	t.journal.Write(&t.rec)
 	return shard.Outcome{}

@@ -164,17 +164,17 @@ type LimitHolders struct {
 func (t *Tasks) decideLimit(c shard.Command) (o shard.Outcome) {
 	switch c := c.(type) {
 	case *LimitPut:
-		o = t.limitPut(c)
+		o = t.limits.put(c)
 	case *LimitUse:
-		o = t.limitUse(c)
+		o = t.limits.use(c)
 	case *LimitGrant:
 		return t.limitGrant(c)
 	case *LimitRecount:
 		t.outbox.send(c.Home, &LimitHolders{Shard: t.shard, Holds: t.slotHolders(c.Home)})
 	case *LimitHolders:
-		t.limitHolders(c)
+		t.limits.countHolders(c)
 	case *LimitsDue:
-		t.limitsDue()
+		t.limits.serveDue()
 	}
 	return o
 }

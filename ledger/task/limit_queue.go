@@ -93,8 +93,16 @@ type request struct {
 	place    int    // in the key's queue while it waits, and later in the limit's window
 }
 
-// limitTable holds the limits whose home is this shard. The zero value is empty.
+// limitTable is the component that grants the slots of the limits whose home is this shard.
+//
+// It owns those limits with their keys and requests. It needs the [applyContext], the outbox for its grants, and the list
+// of changed rows. It never reads a task: even a task in this shard asks for its slot by letter.
 type limitTable struct {
+	*applyContext
+	outbox  *outbox
+	changed *changedRows
+	scratch []byte // for encoding a row
+
 	meta      limitRow
 	seq       uint64   // last turn or arrival number
 	asOf      uint64   // highest LimitPut.AsOf
@@ -166,60 +174,60 @@ func (k *limitKey) rank() {
 	}
 }
 
-func (t *Tasks) nextLimitSeq() uint64 {
-	t.limits.seq++
-	t.saveLimitRow(prefixLimit, &t.limits.meta, t.limits.appendMeta(t.row[:0]))
-	return t.limits.seq
+func (s *limitTable) nextSeq() uint64 {
+	s.seq++
+	s.saveRow(prefixLimit, &s.meta, s.appendMeta(s.scratch[:0]))
+	return s.seq
 }
 
 // setRequest changes a request's state and start, and deletes the request and its key once they are idle.
-func (t *Tasks) setRequest(q *request, state requestState, started int64) {
+func (s *limitTable) setRequest(q *request, state requestState, started int64) {
 	q.count(-1)
 	if q.state, q.started = state, started; state == requestOver && started == 0 {
-		delete(t.limits.requests, q.name)
-		t.saveLimitRow(prefixLimitRequest, &q.limitRow, nil)
+		delete(s.requests, q.name)
+		s.saveRow(prefixLimitRequest, &q.limitRow, nil)
 	} else {
 		q.count(1)
-		t.saveLimitRow(prefixLimitRequest, &q.limitRow, q.appendRow(t.row[:0]))
+		s.saveRow(prefixLimitRequest, &q.limitRow, q.appendRow(s.scratch[:0]))
 	}
 	k := q.key
 	if k.rank(); k.requests == 0 {
 		k.of.keys--
-		delete(t.limits.keys, k.name)
-		t.saveLimitRow(prefixLimitKey, &k.limitRow, nil)
+		delete(s.keys, k.name)
+		s.saveRow(prefixLimitKey, &k.limitRow, nil)
 	}
 }
 
 // sendToBack gives a key the last turn.
-func (t *Tasks) sendToBack(k *limitKey) {
+func (s *limitTable) sendToBack(k *limitKey) {
 	for lane := range limitLanes {
 		k.of.ready[lane].set(keyLane{k, lane}, false)
 	}
-	k.turn = t.nextLimitSeq()
+	k.turn = s.nextSeq()
 	k.rank()
-	t.saveLimitRow(prefixLimitKey, &k.limitRow, k.appendRow(t.row[:0]))
+	s.saveRow(prefixLimitKey, &k.limitRow, k.appendRow(s.scratch[:0]))
 }
 
-// limitFor returns a limit's state, which it creates if necessary. The caller must then call [Tasks.serve].
-func (t *Tasks) limitFor(n LimitName) *limit {
+// limitFor returns a limit's state, which it creates if necessary. The caller must then call [limitTable.serve].
+func (s *limitTable) limitFor(n LimitName) *limit {
 	name := n.rowName()
-	l := t.limits.limits[name]
+	l := s.limits[name]
 	if l == nil {
 		l = &limit{limitRow: limitRow{name: name}, LimitName: n}
-		t.limits.addLimit(l)
-		t.saveLimitRow(prefixLimit, &l.limitRow, l.appendRow(t.row[:0]))
+		s.addLimit(l)
+		s.saveRow(prefixLimit, &l.limitRow, l.appendRow(s.scratch[:0]))
 	}
 	return l
 }
 
-func (t *Tasks) limitUse(c *LimitUse) shard.Outcome {
+func (s *limitTable) use(c *LimitUse) shard.Outcome {
 	if c.Phase == 0 || c.Phase >= limitPhaseEnd || c.Priority > PriorityCritical || len(c.Key) > MaxLimitKeyBytes || c.Phase <= LimitHold && !c.LimitName.valid() {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the phase or the priority is unknown, or a name is missing or too long"}
 	}
-	q := t.limits.requests[requestRowName(c.ID, c.Round)]
+	q := s.requests[requestRowName(c.ID, c.Round)]
 	switch {
 	case q == nil && c.Phase <= LimitHold:
-		q = t.addRequest(c)
+		q = s.newRequest(c)
 	case q == nil, c.Phase <= LimitHold, q.state == requestOver, c.Phase == LimitBegun && q.state != requestGranted:
 		return shard.Outcome{ID: c.ID, Replayed: true}
 	default:
@@ -228,27 +236,27 @@ func (t *Tasks) limitUse(c *LimitUse) shard.Outcome {
 			state = requestLeased
 		}
 		if q.state == requestGranted && q.lane == laneStart && c.Phase != LimitUnused && q.key.of.rule.WindowMillis > 0 {
-			started = max(t.now, 1) // never before the lease, whatever the other shard's clock says
+			started = max(s.now, 1) // never before the lease, whatever the other shard's clock says
 		}
-		t.setRequest(q, state, started)
+		s.setRequest(q, state, started)
 	}
-	t.serve(q.key.of, maxLimitSteps)
+	s.serve(q.key.of, maxLimitSteps)
 	return shard.Outcome{ID: c.ID}
 }
 
-func (t *Tasks) addRequest(c *LimitUse) *request {
-	l := t.limitFor(c.LimitName)
+func (s *limitTable) newRequest(c *LimitUse) *request {
+	l := s.limitFor(c.LimitName)
 	name := l.keyRowName(c.Key)
-	k := t.limits.keys[name]
+	k := s.keys[name]
 	if k == nil {
 		k = &limitKey{limitRow: limitRow{name: name}, of: l}
-		t.limits.addKey(k)
+		s.addKey(k)
 	}
 	if k.waiting == 0 {
-		t.sendToBack(k)
+		s.sendToBack(k)
 	}
-	q := &request{limitRow: limitRow{name: requestRowName(c.ID, c.Round)}, key: k, id: c.ID, round: c.Round, priority: c.Priority, seq: t.nextLimitSeq()}
-	if t.journal.Rules >= shard.Format4 {
+	q := &request{limitRow: limitRow{name: requestRowName(c.ID, c.Round)}, key: k, id: c.ID, round: c.Round, priority: c.Priority, seq: s.nextSeq()}
+	if s.journal.Rules >= shard.Format4 {
 		q.batch = cmp.Or(l.batches[batchOf(q.id)].seq, q.seq)
 	}
 	if c.Phase == LimitAsk {
@@ -256,20 +264,20 @@ func (t *Tasks) addRequest(c *LimitUse) *request {
 	}
 	if c.Phase == LimitHold { // the grant makes the task's shard free the slot if this letter is out of date
 		q.state = requestLeased
-		t.sendGrant(q, false)
+		s.sendGrant(q, false)
 	}
-	t.limits.addRequest(q)
-	t.saveLimitRow(prefixLimitRequest, &q.limitRow, q.appendRow(t.row[:0]))
+	s.addRequest(q)
+	s.saveRow(prefixLimitRequest, &q.limitRow, q.appendRow(s.scratch[:0]))
 	return q
 }
 
-func (t *Tasks) sendGrant(q *request, revoke bool) {
-	t.outbox.send(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: t.shard, Revoke: revoke, Keep: q.key.of.rule.Unfinished})
+func (s *limitTable) sendGrant(q *request, revoke bool) {
+	s.outbox.send(q.id.Shard(), &LimitGrant{ID: q.id, Round: q.round, Home: s.shard, Revoke: revoke, Keep: q.key.of.rule.Unfinished})
 }
 
 // nextRequest returns the request whose turn it is, or nil if the limit admits none.
-func (t *Tasks) nextRequest(l *limit) *request {
-	if l.rule == (LimitRule{}) || len(t.limits.uncounted) > 0 {
+func (s *limitTable) nextRequest(l *limit) *request {
+	if l.rule == (LimitRule{}) || len(s.uncounted) > 0 {
 		return nil
 	}
 	var next keyLane
@@ -287,35 +295,35 @@ func (t *Tasks) nextRequest(l *limit) *request {
 
 // serve expires a limit's old starts and grants its free slots, in at most the given number of steps.
 // It returns the steps that are left.
-func (t *Tasks) serve(l *limit, steps int) int {
-	if l.pausedUntil != 0 && l.pausedUntil <= t.now {
+func (s *limitTable) serve(l *limit, steps int) int {
+	if l.pausedUntil != 0 && l.pausedUntil <= s.now {
 		l.pausedUntil = 0
-		t.saveLimitRow(prefixLimit, &l.limitRow, l.appendRow(t.row[:0]))
+		s.saveRow(prefixLimit, &l.limitRow, l.appendRow(s.scratch[:0]))
 	}
-	for ; steps > 0 && len(l.window) > 0 && l.window[0].started+l.rule.WindowMillis <= t.now; steps-- {
-		t.setRequest(l.window[0], l.window[0].state, 0)
+	for ; steps > 0 && len(l.window) > 0 && l.window[0].started+l.rule.WindowMillis <= s.now; steps-- {
+		s.setRequest(l.window[0], l.window[0].state, 0)
 	}
 	for ; steps > 0; steps-- {
-		q := t.nextRequest(l)
+		q := s.nextRequest(l)
 		if q == nil {
 			break
 		}
-		t.setRequest(q, requestGranted, 0)
-		t.sendToBack(q.key)
-		t.sendGrant(q, false)
+		s.setRequest(q, requestGranted, 0)
+		s.sendToBack(q.key)
+		s.sendGrant(q, false)
 	}
-	if t.scheduleLimit(l); l.requests == 0 && l.rule == (LimitRule{}) {
-		delete(t.limits.limits, l.name)
-		t.saveLimitRow(prefixLimit, &l.limitRow, nil)
+	if s.schedule(l); l.requests == 0 && l.rule == (LimitRule{}) {
+		delete(s.limits, l.name)
+		s.saveRow(prefixLimit, &l.limitRow, nil)
 	}
-	t.limits.shrink()
+	s.shrink()
 	return steps
 }
 
-// scheduleLimit sets the time at which a limit next has work. It is derived from the rows alone, so it is the
+// schedule sets the time at which a limit next has work. It is derived from the rows alone, so it is the
 // same on a replica that was loaded from a checkpoint.
-func (t *Tasks) scheduleLimit(l *limit) {
-	t.limits.due.set(l, false)
+func (s *limitTable) schedule(l *limit) {
+	s.due.set(l, false)
 	l.due = l.pausedUntil
 	if len(l.window) > 0 {
 		at := l.window[0].started + l.rule.WindowMillis
@@ -324,60 +332,60 @@ func (t *Tasks) scheduleLimit(l *limit) {
 		}
 		l.due = min(at, cmp.Or(l.due, at))
 	}
-	if t.nextRequest(l) != nil {
+	if s.nextRequest(l) != nil {
 		l.due = 1 // at once
 	}
-	t.limits.due.set(l, l.due != 0)
+	s.due.set(l, l.due != 0)
 }
 
-func (t *Tasks) limitsDue() {
-	for steps := maxLimitSteps; steps > 0 && len(t.limits.due) > 0 && t.limits.due[0].due <= t.now; {
-		steps = t.serve(t.limits.due[0], steps) - 1
+func (s *limitTable) serveDue() {
+	for steps := maxLimitSteps; steps > 0 && len(s.due) > 0 && s.due[0].due <= s.now; {
+		steps = s.serve(s.due[0], steps) - 1
 	}
 }
 
-func (t *Tasks) limitPut(c *LimitPut) shard.Outcome {
+func (s *limitTable) put(c *LimitPut) shard.Outcome {
 	switch {
 	case !c.LimitName.valid() || !c.Rule.valid():
 		return shard.Outcome{Code: shard.Invalid, Detail: "the limit's name is missing or too long, or a figure is out of range"}
-	case c.Rule.Unfinished && t.journal.Rules < shard.Format5:
+	case c.Rule.Unfinished && s.journal.Rules < shard.Format5:
 		return shard.Outcome{Code: shard.UpgradeNotFinished, Detail: "a limit on unfinished tasks requires ledger format 5"}
-	case c.AsOf < t.limits.asOf:
+	case c.AsOf < s.asOf:
 		return shard.Outcome{Code: shard.NotDue}
 	}
-	t.limits.asOf = c.AsOf
-	t.saveLimitRow(prefixLimit, &t.limits.meta, t.limits.appendMeta(t.row[:0]))
-	l := t.limitFor(c.LimitName)
+	s.asOf = c.AsOf
+	s.saveRow(prefixLimit, &s.meta, s.appendMeta(s.scratch[:0]))
+	l := s.limitFor(c.LimitName)
 	old := l.rule
 	if c.Rule != old {
 		l.rule, l.pausedUntil = c.Rule, 0
-		t.saveLimitRow(prefixLimit, &l.limitRow, l.appendRow(t.row[:0]))
+		s.saveRow(prefixLimit, &l.limitRow, l.appendRow(s.scratch[:0]))
 	}
 	if c.Rule != old && l.requests > 0 {
-		for _, k := range t.limits.keys { // the order of a heap's items does not depend on the order of insertion
+		for _, k := range s.keys { // the order of a heap's items does not depend on the order of insertion
 			if k.of == l {
 				k.rank()
 			}
 		}
 		if c.Rule.stricter(old) {
-			t.repeatGrants(true, func(q *request) bool { return q.key.of == l && q.state == requestGranted })
+			s.repeatGrants(true, func(q *request) bool { return q.key.of == l && q.state == requestGranted })
 		}
 	}
-	t.serve(l, maxLimitSteps)
+	s.serve(l, maxLimitSteps)
 	return shard.Outcome{Replayed: c.Rule == old}
 }
 
 // repeatGrants sends the grants of the selected requests again. With revoke, tasks that have no agent yet ask again.
-func (t *Tasks) repeatGrants(revoke bool, selected func(*request) bool) {
+func (s *limitTable) repeatGrants(revoke bool, selected func(*request) bool) {
 	var granted []*request
-	for _, q := range t.limits.requests {
+	for _, q := range s.requests {
 		if selected(q) {
 			granted = append(granted, q)
 		}
 	}
 	slices.SortFunc(granted, func(a, b *request) int { return cmp.Compare(a.seq, b.seq) })
 	for _, q := range granted {
-		t.sendGrant(q, revoke)
+		s.sendGrant(q, revoke)
 	}
 }
 
@@ -406,13 +414,13 @@ func requestRowName(id shard.TaskID, round uint32) [16]byte {
 	return wire.KeyHash(id[:], binary.BigEndian.AppendUint32(make([]byte, 0, 4), round))
 }
 
-// saveLimitRow notes a row's new value for the digest and the next checkpoint. A nil value deletes the row.
-func (t *Tasks) saveLimitRow(prefix byte, row *limitRow, value []byte) {
-	t.limits.rehash(row, value)
+// saveRow notes a row's new value for the digest and the next checkpoint. A nil value deletes the row.
+func (s *limitTable) saveRow(prefix byte, row *limitRow, value []byte) {
+	s.rehash(row, value)
 	if value != nil {
-		t.row = value[:0] // keep the scratch buffer
+		s.scratch = value[:0] // keep the scratch buffer
 	}
-	t.extras.add(prefix, row.name)
+	s.changed.add(prefix, row.name)
 }
 
 func (s *limitTable) rehash(row *limitRow, value []byte) {
@@ -490,9 +498,8 @@ func (s *limitTable) shrink() {
 	}
 }
 
-// loadLimits loads the rows from the checkpoint.
-func (t *Tasks) loadLimits(scan func(byte, func([16]byte, *wire.Reader)) error) error {
-	s := &t.limits
+// restore loads the rows from the checkpoint.
+func (s *limitTable) restore(scan func(byte, func([16]byte, *wire.Reader)) error) error {
 	for _, rows := range []struct {
 		prefix byte
 		load   func([16]byte, *wire.Reader)
@@ -502,7 +509,7 @@ func (t *Tasks) loadLimits(scan func(byte, func([16]byte, *wire.Reader)) error) 
 		}
 	}
 	for _, l := range s.limits {
-		t.scheduleLimit(l)
+		s.schedule(l)
 	}
 	return nil
 }
@@ -566,12 +573,12 @@ type LimitUsage struct {
 // does not exist, but that tasks refer to.
 func (t *Tasks) Limits(fn func(LimitName, LimitRule, LimitUsage)) {
 	for _, l := range t.limits.limits {
-		fn(l.LimitName, l.rule, t.usageOf(l))
+		fn(l.LimitName, l.rule, t.limits.usageOf(l))
 	}
 }
 
-func (t *Tasks) usageOf(l *limit) LimitUsage {
-	u := LimitUsage{Running: l.running, Waiting: l.waiting, Starts: l.starts, Keys: l.keys, PausedMillis: l.pausedUntil, Recounting: len(t.limits.uncounted) > 0}
+func (s *limitTable) usageOf(l *limit) LimitUsage {
+	u := LimitUsage{Running: l.running, Waiting: l.waiting, Starts: l.starts, Keys: l.keys, PausedMillis: l.pausedUntil, Recounting: len(s.uncounted) > 0}
 	if l.rule.WindowMillis == 0 {
 		u.Starts = 0
 	}
@@ -587,7 +594,7 @@ func (t *Tasks) Limit(n LimitName, key string) (rule LimitRule, all, ofKey Limit
 	if k := t.limits.keys[l.keyRowName(key)]; k != nil {
 		ofKey = LimitUsage{Running: k.running, Waiting: k.waiting, Starts: k.starts}
 	}
-	return l.rule, t.usageOf(l), ofKey
+	return l.rule, t.limits.usageOf(l), ofKey
 }
 
 // LimitBlockers returns the oldest tasks, up to most, whose slots keep a key's tasks waiting. It visits every request.
@@ -621,64 +628,62 @@ func (t *Tasks) LimitsDueMillis() (millis int64, requests int) {
 	return millis, len(t.limits.requests)
 }
 
-// postponeLimits keeps a forward jump of the clock from emptying the windows.
-func (t *Tasks) postponeLimits(step shard.SkippedTime, since int64) {
-	for _, l := range t.limits.limits { // the result does not depend on the order
+// postpone keeps a forward jump of the clock from emptying the windows.
+func (s *limitTable) postpone(step shard.SkippedTime, since int64) {
+	for _, l := range s.limits { // the result does not depend on the order
 		for _, q := range l.window { // the heap keeps its order
 			if q.started < since {
 				continue
 			}
 			q.started += step.Millis()
-			t.saveLimitRow(prefixLimitRequest, &q.limitRow, q.appendRow(t.row[:0]))
+			s.saveRow(prefixLimitRequest, &q.limitRow, q.appendRow(s.scratch[:0]))
 		}
 		if step.Postpone(&l.pausedUntil) {
-			t.saveLimitRow(prefixLimit, &l.limitRow, l.appendRow(t.row[:0]))
+			s.saveRow(prefixLimit, &l.limitRow, l.appendRow(s.scratch[:0]))
 		}
-		t.scheduleLimit(l)
+		s.schedule(l)
 	}
 }
 
-// resetLimitsAfterRestore forgets every request and every letter about one. Survivors, and backups that involve
+// resetAfterRestore forgets every request and every letter about one. Survivors, and backups that involve
 // older nodes, have shards from different times, which may disagree. The tasks ask again, and the home shard grants
 // nothing until each shard has listed the slots that are still in use.
 //
 // The starts after the backup are lost, so a limit with a rate also grants no start for one window.
-func (t *Tasks) resetLimitsAfterRestore(shards uint32) {
-	t.outbox.discard(kindLimitPut, kindLimitHolders)
-	s := &t.limits
+func (s *limitTable) resetAfterRestore(shards uint32) {
+	s.outbox.discard(kindLimitPut, kindLimitHolders)
 	if s.meta.hash == 0 {
 		return
 	}
 	for _, q := range s.requests { // the result does not depend on the order
-		t.setRequest(q, requestOver, 0)
+		s.setRequest(q, requestOver, 0)
 	}
 	s.asOf, s.uncounted = 0, nil
 	for shard := uint32(1); shard < shards; shard++ {
 		s.uncounted = append(s.uncounted, shard)
-		t.outbox.send(shard, &LimitRecount{Home: t.shard})
+		s.outbox.send(shard, &LimitRecount{Home: s.shard})
 	}
-	t.saveLimitRow(prefixLimit, &s.meta, s.appendMeta(t.row[:0]))
+	s.saveRow(prefixLimit, &s.meta, s.appendMeta(s.scratch[:0]))
 	for _, l := range s.limits {
 		if l.rule.WindowMillis > 0 {
-			l.pausedUntil = t.now + l.rule.WindowMillis
-			t.saveLimitRow(prefixLimit, &l.limitRow, l.appendRow(t.row[:0]))
+			l.pausedUntil = s.now + l.rule.WindowMillis
+			s.saveRow(prefixLimit, &l.limitRow, l.appendRow(s.scratch[:0]))
 		}
-		t.serve(l, 0)
+		s.serve(l, 0)
 	}
 }
 
-func (t *Tasks) limitHolders(c *LimitHolders) {
-	s := &t.limits
+func (s *limitTable) countHolders(c *LimitHolders) {
 	at := slices.Index(s.uncounted, c.Shard)
 	if at < 0 {
 		return
 	}
 	for i := range c.Holds {
-		t.limitUse(&c.Holds[i])
+		s.use(&c.Holds[i])
 	}
 	s.uncounted = slices.Delete(s.uncounted, at, at+1)
-	t.saveLimitRow(prefixLimit, &s.meta, s.appendMeta(t.row[:0]))
+	s.saveRow(prefixLimit, &s.meta, s.appendMeta(s.scratch[:0]))
 	for _, l := range s.limits { // LimitsDue grants the slots, in a deterministic order
-		t.scheduleLimit(l)
+		s.schedule(l)
 	}
 }

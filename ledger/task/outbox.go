@@ -262,7 +262,7 @@ func (t *Tasks) restoreExtras() error {
 	if err != nil {
 		return err
 	}
-	if err = cmp.Or(scan(prefixPin, t.pins.restore), scan(prefixSchedule, t.schedules.restore), t.loadLimits(scan)); err != nil {
+	if err = cmp.Or(scan(prefixPin, t.pins.restore), scan(prefixSchedule, t.schedules.restore), t.limits.restore(scan)); err != nil {
 		return err
 	}
 	if err = scan(prefixReservation, t.booked.restore); err != nil {

@@ -67,7 +67,7 @@ func (t *Tasks) rowPurgerOf(kind string) rowPurger {
 	case "schedule_cursor":
 		return rowPurger{find: t.fleetScheduleCursors}
 	case "limit_rule":
-		return rowPurger{find: t.fleetLimits}
+		return rowPurger{find: t.limits.ofFleet}
 	}
 	return rowPurger{}
 }
@@ -259,9 +259,9 @@ func (t *Tasks) fleetScheduleCursors(fleet string, after [16]byte) ([]FleetRow, 
 	return pageOfRows(all, after)
 }
 
-func (t *Tasks) fleetLimits(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
+func (s *limitTable) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
 	var all []FleetRow
-	for name, l := range t.limits.limits {
+	for name, l := range s.limits {
 		if l.Fleet == fleet {
 			all = append(all, FleetRow{Name: name})
 		}

@@ -322,7 +322,7 @@ func (t *Tasks) reconcileSlots(g *gap) {
 			t.outbox.send(g.Shard, e.slotRequest(LimitHold))
 		}
 	}
-	t.repeatGrants(false, func(q *request) bool {
+	t.limits.repeatGrants(false, func(q *request) bool {
 		return g.affects(q.id) && (q.state == requestGranted || q.state == requestLeased)
 	})
 }

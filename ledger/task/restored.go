@@ -30,7 +30,7 @@ func (t *Tasks) restored(c *shard.ClusterRestored) shard.Outcome {
 	loss := t.journal.RecordLoss(c, t.index, t.previous, t.now)
 	t.booked.raise(c.EpochFloor)
 	t.noteLoss(loss)
-	t.resetLimitsAfterRestore(c.Shards)
+	t.limits.resetAfterRestore(c.Shards)
 	t.askAgainAfterRestore()
 	t.revokeAll(c.EpochFloor)
 	if t.journal.Rules < shard.Format4 {

@@ -142,7 +142,7 @@ func (t *Tasks) reset() {
 	t.mail = mail{applyContext: &t.applyContext}
 	t.booked = reservations{applyContext: &t.applyContext}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
-	t.limits = limitTable{}
+	t.limits = limitTable{applyContext: &t.applyContext, outbox: &t.outbox, changed: &t.extras}
 	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys, t.generations = nil, nil
