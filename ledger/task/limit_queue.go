@@ -15,6 +15,28 @@ import (
 // only while it waits, holds a slot or has a start in the window. Each limit keeps a heap of the keys
 // that their own figures would admit, so no operation visits the backlog or the other keys.
 
+// limitTable is the component that grants the slots of the limits whose home is this shard.
+//
+// It owns those limits with their keys and requests. It needs the [applyContext], the outbox for its grants, and the list
+// of changed rows. It never reads a task: even a task in this shard asks for its slot by letter.
+type limitTable struct {
+	*applyContext
+	outbox  *outbox
+	changed *changedRows
+	scratch []byte // for encoding a row
+
+	meta      limitRow
+	seq       uint64   // last turn or arrival number
+	asOf      uint64   // highest LimitPut.AsOf
+	uncounted []uint32 // after a restore: the shards whose LimitHolders are missing; no slot is granted meanwhile
+
+	limits   map[[16]byte]*limit
+	keys     map[[16]byte]*limitKey
+	requests map[[16]byte]*request
+	due      minHeap[*limit]
+	sum      uint64 // of the rows' hashes, for the shard's digest
+}
+
 const (
 	// maxLimitSteps bounds the grants and expiries of one command. [LimitsDue] continues the work.
 	maxLimitSteps = 1024
@@ -91,28 +113,6 @@ type request struct {
 	batch    uint64 // seq of the first waiting request of its batch; 0 before Format4
 	started  int64  // when the shard learned of the lease; 0: no start in the window
 	place    int    // in the key's queue while it waits, and later in the limit's window
-}
-
-// limitTable is the component that grants the slots of the limits whose home is this shard.
-//
-// It owns those limits with their keys and requests. It needs the [applyContext], the outbox for its grants, and the list
-// of changed rows. It never reads a task: even a task in this shard asks for its slot by letter.
-type limitTable struct {
-	*applyContext
-	outbox  *outbox
-	changed *changedRows
-	scratch []byte // for encoding a row
-
-	meta      limitRow
-	seq       uint64   // last turn or arrival number
-	asOf      uint64   // highest LimitPut.AsOf
-	uncounted []uint32 // after a restore: the shards whose LimitHolders are missing; no slot is granted meanwhile
-
-	limits   map[[16]byte]*limit
-	keys     map[[16]byte]*limitKey
-	requests map[[16]byte]*request
-	due      minHeap[*limit]
-	sum      uint64 // of the rows' hashes, for the shard's digest
 }
 
 func (l *limit) position() *int { return &l.place }
@@ -686,4 +686,14 @@ func (s *limitTable) countHolders(c *LimitHolders) {
 	for _, l := range s.limits { // LimitsDue grants the slots, in a deterministic order
 		s.schedule(l)
 	}
+}
+
+func (s *limitTable) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
+	var all []FleetRow
+	for name, l := range s.limits {
+		if l.Fleet == fleet {
+			all = append(all, FleetRow{Name: name})
+		}
+	}
+	return pageOfRows(all, after)
 }

@@ -258,13 +258,3 @@ func (t *Tasks) fleetScheduleCursors(fleet string, after [16]byte) ([]FleetRow, 
 	}
 	return pageOfRows(all, after)
 }
-
-func (s *limitTable) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {
-	var all []FleetRow
-	for name, l := range s.limits {
-		if l.Fleet == fleet {
-			all = append(all, FleetRow{Name: name})
-		}
-	}
-	return pageOfRows(all, after)
-}
