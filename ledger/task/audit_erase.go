@@ -79,7 +79,7 @@ func (t *Tasks) eraseEvicted(c *Erase) shard.Outcome {
 // purge asks for the older versions of a task's rows to be removed from the disk. That includes the whole payload
 // store, because the keys of payloads that the task replaced earlier are unknown.
 func (t *Tasks) purge(id shard.TaskID) {
-	p := &t.payloads
+	p := &t.store.payloads
 	p.notePurged(prefixRange(prefixPayload))
 	for _, prefix := range []byte{prefixOpen, prefixEnded, prefixTombstone} {
 		key := appendRowKey(nil, prefix, (*[16]byte)(&id))
@@ -120,7 +120,7 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 		e.eraseTerms()
 	}
 	t.purge(e.id)
-	t.dropFields(e, t.payloads.noteErased)
+	t.dropFields(e, t.store.payloads.noteErased)
 	t.eraseSteps(i, e)
 	t.slab.bytes -= len(e.spec)
 	e.spec, e.result, e.err, e.ended = s.Append(nil), nil, "", endErased
@@ -154,7 +154,7 @@ func (t *Tasks) eraseCopies(c *EraseCopies) shard.Outcome {
 	}
 	t.mail.erase(c.Tasks)
 	for _, prefix := range []byte{prefixMessage, prefixReservation, prefixOutbox, prefixLimitKey, prefixLimitRequest} {
-		t.payloads.notePurged(prefixRange(prefix))
+		t.store.payloads.notePurged(prefixRange(prefix))
 	}
 	return shard.Outcome{}
 }
@@ -190,7 +190,7 @@ func (t *Tasks) Derived(id shard.TaskID) (hooks, children []shard.TaskID, err er
 		return nil, nil, err
 	}
 	for seq, last := e.steps.past().base, e.steps.summary().Seq; seq < last; seq++ {
-		s, err := t.stepAt(e, seq+1)
+		s, err := t.stepRows.at(e, seq+1)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -88,10 +88,10 @@ func (t *Tasks) loadNoteCount() (err error) {
 
 func (t *Tasks) readNoteRow(key payloadKey) ([]byte, error) {
 	if !t.notes.cold {
-		b, _ := t.payloads.lookup(key)
+		b, _ := t.store.payloads.lookup(key)
 		return b, nil
 	}
-	return t.readRow(key)
+	return t.store.get(key)
 }
 
 // readNumber reads a row that holds one number. A missing row is 0.
@@ -157,10 +157,10 @@ func (t *Tasks) note(e *entry, text string) string {
 	sum := sha256.Sum256(seed)
 	n.Salt = [16]byte(sum[:])
 	n.previous = mustRead(t.readNumber(lastNoteKey(e.id)))
-	t.payloads.set(noteKey(number), n.encode())
+	t.store.put(noteKey(number), n.encode())
 	t.rowCounts.byPrefix[prefixNote]++
-	t.payloads.set(noteKey(0), wire.AppendUint(nil, number))
-	t.payloads.set(lastNoteKey(e.id), wire.AppendUint(nil, number))
+	t.store.put(noteKey(0), wire.AppendUint(nil, number))
+	t.store.put(lastNoteKey(e.id), wire.AppendUint(nil, number))
 	return n.Reference(number)
 }
 
@@ -181,10 +181,10 @@ func (t *Tasks) retireNote(number uint64) {
 	if n == nil {
 		return
 	}
-	t.payloads.set(noteKey(number), nil)
+	t.store.put(noteKey(number), nil)
 	t.rowCounts.byPrefix[prefixNote]--
 	if mustRead(t.readNumber(lastNoteKey(n.Task))) == number {
-		t.payloads.set(lastNoteKey(n.Task), nil)
+		t.store.put(lastNoteKey(n.Task), nil)
 	}
 	t.journal.Write(&shard.Record{Verb: shard.VerbNote, Index: t.index, TimeMillis: t.now, Task: n.Task, Fleet: n.Fleet,
 		Detail: fmt.Sprintf("note %d, salt %x", number, n.Salt), Evidence: n.Text})
@@ -199,13 +199,13 @@ func (t *Tasks) eraseNotes(id shard.TaskID) (fleet string, found bool) {
 			break
 		}
 		key := noteKey(number)
-		t.payloads.set(key, nil)
+		t.store.put(key, nil)
 		t.rowCounts.byPrefix[prefixNote]--
-		t.payloads.notePurged(key[:], key[:])
+		t.store.payloads.notePurged(key[:], key[:])
 		number, fleet = n.previous, n.Fleet
 	}
 	if last > 0 {
-		t.payloads.set(lastNoteKey(id), nil)
+		t.store.put(lastNoteKey(id), nil)
 	}
 	return fleet, last > 0
 }

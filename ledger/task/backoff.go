@@ -47,7 +47,7 @@ func (t *Tasks) endBackoff(c *EndBackoff) shard.Outcome {
 func (t *Tasks) endStepBackoffs(i uint32, e *entry) {
 	x := e.steps
 	for k := range x.open {
-		if o := &x.open[k]; o.kind == StepSleep && mustRead(t.stepAt(e, o.seq)).backoff() {
+		if o := &x.open[k]; o.kind == StepSleep && mustRead(t.stepRows.at(e, o.seq)).backoff() {
 			o.due = t.now
 		}
 	}

@@ -156,6 +156,6 @@ func (t *Tasks) postponeTasks(step shard.SkippedTime, since int64) {
 
 // openedSince reports whether a step was opened at or after a time.
 func (t *Tasks) openedSince(e *entry, seq uint32, since int64) bool {
-	s := mustRead(t.stepAt(e, seq))
+	s := mustRead(t.stepRows.at(e, seq))
 	return s != nil && s.OpenMillis >= since
 }

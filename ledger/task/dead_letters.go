@@ -33,7 +33,7 @@ func (t *Tasks) DeadLetters() (uint64, error) {
 }
 
 func (t *Tasks) deadLetterOffset() (int64, error) {
-	b, err := t.readRow(payloadKey{prefixDeadLetters})
+	b, err := t.store.get(payloadKey{prefixDeadLetters})
 	if b == nil || err != nil {
 		return 0, err
 	}
@@ -54,7 +54,7 @@ func (t *Tasks) countDeadLetter(e *entry, sign int64) {
 	if offset := mustRead(t.deadLetterOffset()) + sign; offset != 0 {
 		row = wire.AppendInt(nil, offset)
 	}
-	t.payloads.set(payloadKey{prefixDeadLetters}, row)
+	t.store.put(payloadKey{prefixDeadLetters}, row)
 }
 
 // noteFailure classifies and counts a task that has just finished without completing.

@@ -28,7 +28,7 @@ func (t *Tasks) raiseLazily(epoch uint64) {
 		return
 	}
 	t.lazyFloor = lazyFloor{epoch, t.now}
-	t.payloads.set(lazyFloorKey, wire.AppendInt(wire.AppendUint(nil, epoch), t.now))
+	t.store.put(lazyFloorKey, wire.AppendInt(wire.AppendUint(nil, epoch), t.now))
 	t.stubRows.deleteRanges(0, len(t.stubRows.ranges))
 	if t.stubs.updated >= t.now { // some stub is not covered, and only its row can tell
 		return
@@ -42,7 +42,7 @@ func (t *Tasks) raiseLazily(epoch uint64) {
 }
 
 func (t *Tasks) loadLazyFloor() error {
-	b, err := t.readRow(lazyFloorKey)
+	b, err := t.store.get(lazyFloorKey)
 	if b == nil || err != nil {
 		return err
 	}

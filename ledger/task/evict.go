@@ -55,9 +55,9 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) s
 		t.countDeadLetter(e, -1)
 		t.dropKey(i, e)
 		e.flags |= flagEvicted // hidden, but in memory until a checkpoint deletes its rows
-		t.dropFields(e, t.payloads.noteEvicted)
+		t.dropFields(e, t.store.payloads.noteEvicted)
 		t.evictSteps(e)
-		t.payloads.freedBytes += int64(len(e.spec) + len(e.result) + deletedRowBytes)
+		t.store.payloads.freedBytes += int64(len(e.spec) + len(e.result) + deletedRowBytes)
 		t.slab.bytes -= len(e.spec)
 		e.result, e.spec, e.err, e.x = nil, nil, "", nil
 		e.patch = nil
@@ -376,7 +376,7 @@ func (t *Tasks) deleteTombstone(e *entry) {
 	if e.key != ([16]byte{}) {
 		t.putTombstoneRow(prefixTombstoneKey, e.key, nil)
 	}
-	t.payloads.freedBytes += deletedRowBytes
+	t.store.payloads.freedBytes += deletedRowBytes
 	if e.ended == endPruned {
 		t.evictReceipts(e.id)
 		t.countEarlyDeletions(EarlyDeletions{Tombstones: -1})

@@ -70,11 +70,11 @@ func (t *Tasks) addFence(c *Fence) {
 	}
 }
 
-func (t *Tasks) saveFence() { t.payloads.set(payloadKey{prefixFence}, new(t.Fence()).Append(nil)) }
+func (t *Tasks) saveFence() { t.store.put(payloadKey{prefixFence}, new(t.Fence()).Append(nil)) }
 
 // loadFence must follow loadLostKeys.
 func (t *Tasks) loadFence() error {
-	b, err := t.readRow(payloadKey{prefixFence})
+	b, err := t.store.get(payloadKey{prefixFence})
 	if b == nil || err != nil {
 		return err
 	}

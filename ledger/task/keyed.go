@@ -66,7 +66,7 @@ func (t *Tasks) keySend(c *KeySend) shard.Outcome {
 	if o := t.validateSend(c, run); o.Code != shard.OK {
 		return o
 	}
-	k := mustRead(t.readKeyHead(c.Hash()))
+	k := mustRead(t.keyedRows.head(c.Hash()))
 	if t.keyMoved(k) {
 		return shard.Outcome{Code: shard.Moved}
 	}
@@ -74,7 +74,7 @@ func (t *Tasks) keySend(c *KeySend) shard.Outcome {
 	receiptRow := messageRow(prefixKeyReceipt, k.hash, id)
 	var earlier *keyReceipt
 	if k.receipts > 0 {
-		earlier = mustRead(t.readReceipt(receiptRow))
+		earlier = mustRead(t.keyedRows.receipt(receiptRow))
 	}
 	switch {
 	case earlier != nil && earlier.sum != 0 && earlier.sum != c.checksum():
@@ -94,8 +94,8 @@ func (t *Tasks) keySend(c *KeySend) shard.Outcome {
 	m := keyMessage{*c, k.sent, t.now}
 	m.OwnRun = c.OwnRun || run.Terms.Approvers > 0
 	k.mailbox = append(k.mailbox, m.unread())
-	t.setKeyedRow(messageRow(prefixKeyMessage, k.hash, id), m.encode())
-	t.setKeyedRow(receiptRow, keyReceipt{sum: c.checksum()}.encode())
+	t.keyedRows.put(messageRow(prefixKeyMessage, k.hash, id), m.encode())
+	t.keyedRows.put(receiptRow, keyReceipt{sum: c.checksum()}.encode())
 	t.recordSend(k, id, c.By, run.Spec.Provenance)
 	if k.open.IsZero() {
 		t.startNextRun(k)
@@ -122,52 +122,52 @@ func (t *Tasks) useKey(k *keyHead, ref KeyRef) {
 	if k.expired(t.now) {
 		t.expireKey(k)
 	}
-	t.setKeyExpiry(k, 0)
+	t.keyedRows.setExpiry(k, 0)
 	k.KeyRef = ref
 }
 
 func (t *Tasks) expireKey(k *keyHead) {
-	t.clearKey(k)
+	t.keyedRows.clear(k)
 	t.recordKey(k, shard.Record{Verb: shard.VerbKeyDelete, Detail: "the lifetime of its state has ended"})
 }
 
-func (t *Tasks) setKeyExpiry(k *keyHead, millis int64) {
+func (kr *keyedRows) setExpiry(k *keyHead, millis int64) {
 	if k.expires != 0 {
-		t.setKeyedRow(keyDueRow(k.expires, k.hash), nil)
+		kr.put(keyDueRow(k.expires, k.hash), nil)
 	}
 	k.expires = millis
 	if millis != 0 {
-		t.setKeyedRow(keyDueRow(millis, k.hash), []byte{1})
+		kr.put(keyDueRow(millis, k.hash), []byte{1})
 	}
 }
 
-func (t *Tasks) keyState(k *keyHead) []byte {
+func (kr *keyedRows) state(k *keyHead) []byte {
 	if k.stateBytes == 0 {
 		return nil
 	}
-	return mustRead(t.readRow(keyedRow(prefixKeyState, k.hash)))
+	return mustRead(kr.store.get(keyedRow(prefixKeyState, k.hash)))
 }
 
-// setKeyState replaces the state. A null or empty one deletes it.
-func (t *Tasks) setKeyState(k *keyHead, state []byte) {
+// setState replaces the state. A null or empty one deletes it.
+func (kr *keyedRows) setState(k *keyHead, state []byte) {
 	if string(bytes.TrimSpace(state)) == "null" {
 		state = nil
 	}
 	if k.stateBytes > 0 || len(state) > 0 {
-		t.setKeyedRow(keyedRow(prefixKeyState, k.hash), wire.Clone(state))
+		kr.put(keyedRow(prefixKeyState, k.hash), wire.Clone(state))
 	}
 	k.stateBytes = int64(len(state))
 	k.classes = nil
 	k.salt = [16]byte{}
 }
 
-// clearKey deletes the data of an idle key. Its receipts still deduplicate.
-func (t *Tasks) clearKey(k *keyHead) {
-	t.payloads.freedBytes += k.storedBytes()
-	t.setKeyState(k, nil)
-	t.setKeyExpiry(k, 0)
+// clear deletes the data of an idle key. Its receipts still deduplicate.
+func (kr *keyedRows) clear(k *keyHead) {
+	kr.store.payloads.freedBytes += k.storedBytes()
+	kr.setState(k, nil)
+	kr.setExpiry(k, 0)
 	if k.valueBytes > 0 {
-		t.setKeyedRow(keyedRow(prefixKeyValues, k.hash), nil)
+		kr.put(keyedRow(prefixKeyValues, k.hash), nil)
 	}
 	k.valueBytes = 0
 	k.Key = ""
@@ -178,12 +178,12 @@ func (t *Tasks) keyDelete(c *KeyDelete, reason string) shard.Outcome {
 	if c.Key == "" || len(c.By) > wire.MaxNameBytes {
 		return invalid("the key is missing, or the caller name is too long")
 	}
-	k := mustRead(t.readKeyHead(c.Hash()))
+	k := mustRead(t.keyedRows.head(c.Hash()))
 	if k.busy() {
 		return shard.Outcome{Code: shard.BadState, ID: k.open, Detail: "the key has an open run"}
 	}
 	if c.Erase { // also in a former owner, whose files may have an earlier state
-		t.purgeKey(k.hash)
+		t.keyedRows.purge(k.hash)
 	}
 	switch {
 	case t.keyMoved(k):
@@ -197,7 +197,7 @@ func (t *Tasks) keyDelete(c *KeyDelete, reason string) shard.Outcome {
 	if reason != "" {
 		record.Detail = t.recordText(record.Detail + "; " + reason)
 	}
-	t.clearKey(k)
+	t.keyedRows.clear(k)
 	t.publishKey(k)
 	t.recordKey(k, record)
 	return shard.Outcome{}
@@ -205,11 +205,11 @@ func (t *Tasks) keyDelete(c *KeyDelete, reason string) shard.Outcome {
 
 func (k *keyHead) busy() bool { return !k.open.IsZero() || len(k.mailbox)+len(k.queued) > 0 }
 
-// purgeKey asks for the older versions of a key's rows to be removed from the disk.
-func (t *Tasks) purgeKey(hash KeyHash) {
+// purge asks for the older versions of a key's rows to be removed from the disk.
+func (kr *keyedRows) purge(hash KeyHash) {
 	for _, prefix := range []byte{prefixKeyHead, prefixKeyMessage, prefixKeyReceipt, prefixKeyState, prefixKeyValues} {
 		first, last := keyedRow(prefix, hash), lastKeyedRow(prefix, hash)
-		t.payloads.notePurged(first[:], last[:])
+		kr.store.payloads.notePurged(first[:], last[:])
 	}
 }
 
@@ -219,11 +219,11 @@ func (t *Tasks) keysDue(c *KeysDue) shard.Outcome {
 	}
 	changed := false
 	for _, hash := range c.Keys {
-		if repaired := keyDueRow(0, hash); mustRead(t.readRow(repaired)) != nil {
-			t.setKeyedRow(repaired, nil)
+		if repaired := keyDueRow(0, hash); mustRead(t.store.get(repaired)) != nil {
+			t.keyedRows.put(repaired, nil)
 			changed = true
 		}
-		switch k := mustRead(t.readKeyHead(hash)); {
+		switch k := mustRead(t.keyedRows.head(hash)); {
 		case k.busy() && k.open.IsZero():
 			t.startNextRun(k)
 		case k.expired(t.now):

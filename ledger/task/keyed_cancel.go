@@ -36,7 +36,7 @@ func (t *Tasks) keyCancel(c *KeyCancel) shard.Outcome {
 	if len(c.By) > wire.MaxNameBytes || len(c.Reason) > wire.MaxErrorBytes {
 		return invalid("the reason or the caller name is too long")
 	}
-	k := mustRead(t.readKeyHead(c.Key))
+	k := mustRead(t.keyedRows.head(c.Key))
 	var open *entry
 	var i uint32
 	if !k.open.IsZero() {
@@ -64,7 +64,7 @@ func (e *entry) startedBy(id KeyMessageID) bool {
 
 // cancelMessage moves a message from the mailbox into a new, cancelled run. A retry gives that run the state.
 func (t *Tasks) cancelMessage(k *keyHead, at int, c *KeyCancel) shard.Outcome {
-	m := t.findKeyMessage(k.hash, c.Message)
+	m := t.keyedRows.findMessage(k.hash, c.Message)
 	i, e := t.newRun(k, m, t.runID(m, &k.mailbox[at]), nil)
 	t.move(i, e, shard.StateSubmitted, false)
 	e.steps.run.open = false
@@ -86,7 +86,7 @@ type cancellable struct {
 func (t *Tasks) cancellableMessages(k *keyHead, open *entry) (list []cancellable, _ error) {
 	if open != nil && open.steps.unread > 0 {
 		for seq := open.steps.past().base; seq < open.steps.seq; seq++ {
-			s, err := t.stepAt(open, seq+1)
+			s, err := t.stepRows.at(open, seq+1)
 			if err != nil {
 				return nil, err
 			}
@@ -120,7 +120,7 @@ func (t *Tasks) peekOpenRun(k *keyHead) (*entry, error) {
 
 // KeyWork returns the messages and then the runs that must be cancelled, in this order, for a key to become idle.
 func (t *Tasks) KeyWork(ref KeyRef) (messages []KeyMessageID, runs []shard.TaskID, _ error) {
-	k, err := t.readKeyHead(ref.Hash())
+	k, err := t.keyedRows.head(ref.Hash())
 	if err != nil {
 		return nil, nil, wrapCold(t.shard, err)
 	}

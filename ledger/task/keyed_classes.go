@@ -10,7 +10,7 @@ import (
 
 // saveState makes a run's result or next input the state of its key.
 func (t *Tasks) saveState(k *keyHead, e *entry, state []byte) {
-	t.setKeyState(k, state)
+	t.keyedRows.setState(k, state)
 	if k.stateBytes == 0 {
 		return
 	}
@@ -23,7 +23,7 @@ func (t *Tasks) saveState(k *keyHead, e *entry, state []byte) {
 // KeyClasses returns the sensitive data classes that a new message may meet in its run: those of the key's state, of
 // its open and retried runs, and of its unread messages.
 func (t *Tasks) KeyClasses(ref KeyRef, nowMillis int64) ([]string, error) {
-	k, err := t.readKeyHead(ref.Hash())
+	k, err := t.keyedRows.head(ref.Hash())
 	if err != nil || k.expired(nowMillis) {
 		return nil, wrapCold(t.shard, err)
 	}

@@ -13,8 +13,8 @@ import (
 // skippedTimeRow holds that difference. It is never due.
 var skippedTimeRow = keyDueRow(math.MaxInt64, KeyHash{})
 
-func (t *Tasks) readSkippedMillis() (int64, error) {
-	b, err := t.readRow(skippedTimeRow)
+func (kr *keyedRows) skippedMillis() (int64, error) {
+	b, err := kr.store.get(skippedTimeRow)
 	if b == nil || err != nil {
 		return 0, err
 	}
@@ -26,7 +26,7 @@ func (t *Tasks) readSkippedMillis() (int64, error) {
 // postponeKeys keeps the remaining lifetime of every state across a clock step.
 func (t *Tasks) postponeKeys(step shard.SkippedTime) {
 	if t.journal.Rules >= shard.Format5 {
-		t.setKeyedRow(skippedTimeRow, wire.AppendInt(nil, mustRead(t.readSkippedMillis())+step.ToMillis-step.FromMillis))
+		t.keyedRows.put(skippedTimeRow, wire.AppendInt(nil, mustRead(t.keyedRows.skippedMillis())+step.ToMillis-step.FromMillis))
 	}
 }
 

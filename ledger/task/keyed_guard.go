@@ -52,7 +52,7 @@ func (t *Tasks) guardRun(i uint32, e *entry) {
 	if run.OnNewState != RestartOnNewState {
 		return
 	}
-	steps := mustRead(t.allSteps(e))
+	steps := mustRead(t.stepRows.all(e))
 	run.Guarded = t.effectsOf(steps).Named != ""
 	for _, s := range steps {
 		if s.State == StepDone && isSend(s.Name) {
@@ -63,7 +63,7 @@ func (t *Tasks) guardRun(i uint32, e *entry) {
 
 func (t *Tasks) markSend(i uint32, e *entry, send *Step) {
 	name := send.Name + sendMarkerSuffix
-	if marker := t.stepNamed(e, name); marker != nil {
+	if marker := t.stepRows.named(e, name); marker != nil {
 		marker.Unreached = true
 		t.writeStep(i, e, marker)
 		return
@@ -78,7 +78,7 @@ func (t *Tasks) checkSends(e *entry, list []NewStep, found []*Step) shard.Outcom
 		if found[k] != nil || !isID || !isSend(send) {
 			continue
 		}
-		if earlier := firstUnreached(mustRead(t.allSteps(e))); earlier != "" {
+		if earlier := firstUnreached(mustRead(t.stepRows.all(e))); earlier != "" {
 			return e.rejectStep(t.choiceCode(), "%s", RepeatError(e.id, earlier, send))
 		}
 		break

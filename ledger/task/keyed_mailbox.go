@@ -27,7 +27,7 @@ func (t *Tasks) deliverMessages(i uint32, e *entry) {
 	unread := len(k.mailbox)
 	for _, o := range slices.Clone(e.steps.open) {
 		for isSignal(o) && len(k.mailbox) > 0 && e.steps.findOpen(o.seq) != nil {
-			if !t.deliverTo(k, i, e, mustRead(t.stepAt(e, o.seq))) {
+			if !t.deliverTo(k, i, e, mustRead(t.stepRows.at(e, o.seq))) {
 				break
 			}
 		}
@@ -58,7 +58,7 @@ func (t *Tasks) deliverTo(k *keyHead, i uint32, e *entry, s *Step) bool {
 		t.finishStep(i, e, s, nil)
 		return false
 	}
-	if m.id != e.steps.run.starter && (m.ownRun || !t.joinRun(e, t.findKeyMessage(k.hash, m.id))) {
+	if m.id != e.steps.run.starter && (m.ownRun || !t.joinRun(e, t.keyedRows.findMessage(k.hash, m.id))) {
 		return false
 	}
 	t.takeMessage(k, at, i, e)
@@ -93,7 +93,7 @@ func (t *Tasks) joinRun(e *entry, m *keyMessage) bool {
 func (t *Tasks) takeMessage(k *keyHead, at int, i uint32, e *entry) {
 	id := k.mailbox[at].id
 	k.mailbox = slices.Delete(k.mailbox, at, at+1)
-	m := t.findKeyMessage(k.hash, id)
+	m := t.keyedRows.findMessage(k.hash, id)
 	s, n := t.nextSignal(e, m.Name)
 	s.By = m.By
 	s.key = messageKeyPrefix + id.String() + " " + strconv.FormatUint(m.number, 10)
@@ -106,14 +106,14 @@ func (t *Tasks) takeMessage(k *keyHead, at int, i uint32, e *entry) {
 
 	run := e.steps.run
 	if run.read >= runReceipts {
-		oldest, owned := t.runReceipt(e.id, run.read)
-		if owned && t.findKeyMessage(k.hash, KeyMessageID(oldest[rowKeySize:])) == nil {
-			t.deleteReceipt(k, oldest)
+		oldest, owned := t.keyedRows.runReceipt(e.id, run.read)
+		if owned && t.keyedRows.findMessage(k.hash, KeyMessageID(oldest[rowKeySize:])) == nil {
+			t.keyedRows.deleteReceipt(k, oldest)
 		}
 	}
 	row := messageRow(prefixKeyReceipt, k.hash, id)
-	t.setKeyedRow(row, keyReceipt{e.id, m.checksum()}.encode())
-	t.setKeyedRow(runReceiptRow(e.id, run.read), row[:])
+	t.keyedRows.put(row, keyReceipt{e.id, m.checksum()}.encode())
+	t.keyedRows.put(runReceiptRow(e.id, run.read), row[:])
 	run.read++
 	run.owned++
 }
@@ -142,7 +142,7 @@ func (t *Tasks) returnUnread(k *keyHead, e *entry) {
 	if e.steps.unread == 0 {
 		return
 	}
-	t.eachStep(e, func(s *Step) { t.returnMessage(k, e, s) })
+	t.stepRows.each(e, func(s *Step) { t.returnMessage(k, e, s) })
 	k.sortMailbox()
 }
 
@@ -155,11 +155,11 @@ func (t *Tasks) returnableMessage(k *keyHead, e *entry, s *Step) (*keyMessage, e
 	if !isMessage {
 		return nil, nil
 	}
-	receipt, err := t.readReceipt(messageRow(prefixKeyReceipt, k.hash, id))
+	receipt, err := t.keyedRows.receipt(messageRow(prefixKeyReceipt, k.hash, id))
 	if receipt == nil || receipt.owner != e.id {
 		return nil, err
 	}
-	return t.readKeyMessage(k.hash, id)
+	return t.keyedRows.message(k.hash, id)
 }
 
 // returnMessage moves a step's message to the end of the mailbox, if it is returnable.
@@ -171,7 +171,7 @@ func (t *Tasks) returnMessage(k *keyHead, e *entry, s *Step) {
 	t.deleteStep(e, s)
 	e.steps.unread--
 	e.steps.run.owned--
-	t.setKeyedRow(messageRow(prefixKeyReceipt, k.hash, m.MessageID()), keyReceipt{sum: m.checksum()}.encode())
+	t.keyedRows.put(messageRow(prefixKeyReceipt, k.hash, m.MessageID()), keyReceipt{sum: m.checksum()}.encode())
 	back := m.unread()
 	back.started = true
 	k.mailbox = append(k.mailbox, back)
@@ -184,28 +184,28 @@ func (k *keyHead) sortMailbox() {
 // settleMessages deletes the rows of the messages that a run keeps. Its steps have their values.
 func (t *Tasks) settleMessages(e *entry) {
 	for run := e.steps.run; run.settled < run.read; run.settled++ {
-		if row, owned := t.runReceipt(e.id, run.settled); owned {
+		if row, owned := t.keyedRows.runReceipt(e.id, run.settled); owned {
 			row[0] = prefixKeyMessage
-			t.setKeyedRow(row, nil)
+			t.keyedRows.put(row, nil)
 		}
 	}
 }
 
 // runReceipt returns the row key at a place of a run's ring, or zero, and whether the run still owns that message.
-func (t *Tasks) runReceipt(run shard.TaskID, place uint64) (row payloadKey, owned bool) {
-	copied := copy(row[:], mustRead(t.readRow(runReceiptRow(run, place))))
-	return row, copied > 0 && t.ownsReceipt(run, row)
+func (kr *keyedRows) runReceipt(run shard.TaskID, place uint64) (row payloadKey, owned bool) {
+	copied := copy(row[:], mustRead(kr.store.get(runReceiptRow(run, place))))
+	return row, copied > 0 && kr.ownsReceipt(run, row)
 }
 
-func (t *Tasks) ownsReceipt(run shard.TaskID, row payloadKey) bool {
-	receipt := mustRead(t.readReceipt(row))
+func (kr *keyedRows) ownsReceipt(run shard.TaskID, row payloadKey) bool {
+	receipt := mustRead(kr.receipt(row))
 	return receipt != nil && receipt.owner == run
 }
 
 // eachReceipt calls fn for the used places of a run's ring. It needs only the ID, because a pruned run keeps its receipts.
-func (t *Tasks) eachReceipt(run shard.TaskID, fn func(place uint64, row payloadKey, owned bool)) {
-	for place := uint64(0); place < runReceipts && t.journal.Rules >= shard.Format5; place++ {
-		row, owned := t.runReceipt(run, place)
+func (kr *keyedRows) eachReceipt(run shard.TaskID, fn func(place uint64, row payloadKey, owned bool)) {
+	for place := uint64(0); place < runReceipts && kr.journal.Rules >= shard.Format5; place++ {
+		row, owned := kr.runReceipt(run, place)
 		if row == (payloadKey{}) {
 			return
 		}
@@ -213,23 +213,23 @@ func (t *Tasks) eachReceipt(run shard.TaskID, fn func(place uint64, row payloadK
 	}
 }
 
-func (t *Tasks) deleteReceipt(k *keyHead, row payloadKey) {
-	t.setKeyedRow(row, nil)
+func (kr *keyedRows) deleteReceipt(k *keyHead, row payloadKey) {
+	kr.put(row, nil)
 	k.receipts--
 }
 
 // evictReceipts frees the idempotency keys of a run's messages.
 func (t *Tasks) evictReceipts(run shard.TaskID) {
 	var k *keyHead
-	t.eachReceipt(run, func(place uint64, row payloadKey, owned bool) {
-		t.setKeyedRow(runReceiptRow(run, place), nil)
+	t.keyedRows.eachReceipt(run, func(place uint64, row payloadKey, owned bool) {
+		t.keyedRows.put(runReceiptRow(run, place), nil)
 		if !owned {
 			return
 		}
 		if k == nil {
-			k = mustRead(t.readKeyHead(KeyHash(row[1:])))
+			k = mustRead(t.keyedRows.head(KeyHash(row[1:])))
 		}
-		t.deleteReceipt(k, row)
+		t.keyedRows.deleteReceipt(k, row)
 	})
 	if k != nil {
 		t.saveKey(k)
@@ -238,12 +238,12 @@ func (t *Tasks) evictReceipts(run shard.TaskID) {
 
 // eraseReceipts removes the checksums of a run's messages, which can confirm a guess, and has their rows purged.
 func (t *Tasks) eraseReceipts(run shard.TaskID) {
-	t.eachReceipt(run, func(place uint64, row payloadKey, owned bool) {
+	t.keyedRows.eachReceipt(run, func(place uint64, row payloadKey, owned bool) {
 		if place == 0 {
-			t.purgeKey(KeyHash(row[1:]))
+			t.keyedRows.purge(KeyHash(row[1:]))
 		}
 		if owned {
-			t.setKeyedRow(row, keyReceipt{owner: run}.encode())
+			t.keyedRows.put(row, keyReceipt{owner: run}.encode())
 		}
 	})
 }

@@ -37,7 +37,7 @@ func (k *keyHead) info(nowMillis int64) KeyInfo {
 
 // KeySummary returns a key without its state. One whose lifetime has ended by nowMillis is not found.
 func (t *Tasks) KeySummary(ref KeyRef, nowMillis int64) (KeyInfo, error) {
-	k, err := t.readKeyHead(ref.Hash())
+	k, err := t.keyedRows.head(ref.Hash())
 	if err != nil {
 		return KeyInfo{}, wrapCold(t.shard, err)
 	}
@@ -56,7 +56,7 @@ func (t *Tasks) Key(ref KeyRef, nowMillis int64) (KeyInfo, error) {
 	if info.StateBytes == 0 || err != nil {
 		return info, err
 	}
-	info.State, err = t.readRow(keyedRow(prefixKeyState, ref.Hash()))
+	info.State, err = t.store.get(keyedRow(prefixKeyState, ref.Hash()))
 	return info, wrapCold(t.shard, err)
 }
 
@@ -66,7 +66,7 @@ func (t *Tasks) RemainingKey(run shard.TaskID, nowMillis int64) (*KeyRef, error)
 	if e == nil || err != nil || !e.keyed() {
 		return nil, wrapCold(t.shard, err)
 	}
-	k, err := t.readKeyHead(e.steps.run.hash)
+	k, err := t.keyedRows.head(e.steps.run.hash)
 	if err != nil || !k.hasData(nowMillis) {
 		return nil, wrapCold(t.shard, err)
 	}
@@ -75,7 +75,7 @@ func (t *Tasks) RemainingKey(run shard.TaskID, nowMillis int64) (*KeyRef, error)
 
 // UnreadNames returns the distinct names in a key's mailbox, oldest first.
 func (t *Tasks) UnreadNames(ref KeyRef) (names []string, err error) {
-	k, err := t.readKeyHead(ref.Hash())
+	k, err := t.keyedRows.head(ref.Hash())
 	if err != nil {
 		return nil, wrapCold(t.shard, err)
 	}
@@ -93,14 +93,14 @@ func (t *Tasks) KeyValues(ref KeyRef, nowMillis int64) (Published, KeyInfo, erro
 	if !info.Found {
 		return Published{}, info, err
 	}
-	values, err := t.readKeyValues(ref.Hash())
+	values, err := t.keyedRows.values(ref.Hash())
 	return values, info, wrapCold(t.shard, err)
 }
 
 // KeyReply returns the run that owns a message, or zero while it is unread. The owner is final once that run has
 // finished. A message is found for as long as its run is retained.
 func (t *Tasks) KeyReply(ref KeyRef, id KeyMessageID) (owner shard.TaskID, found bool, err error) {
-	receipt, err := t.readReceipt(messageRow(prefixKeyReceipt, ref.Hash(), id))
+	receipt, err := t.keyedRows.receipt(messageRow(prefixKeyReceipt, ref.Hash(), id))
 	if receipt == nil {
 		return owner, false, wrapCold(t.shard, err)
 	}
@@ -122,7 +122,7 @@ func (t *Tasks) MayReturnMessage(run shard.TaskID, id KeyMessageID, nowMillis in
 	var racing []*Step
 	decided := false
 	for seq := e.steps.seq; seq > e.steps.past().base; seq-- {
-		s, err := t.stepAt(e, seq)
+		s, err := t.stepRows.at(e, seq)
 		if err != nil {
 			return false, wrapCold(t.shard, err)
 		}
@@ -151,7 +151,7 @@ func (t *Tasks) MayReturnMessage(run shard.TaskID, id KeyMessageID, nowMillis in
 	if loses || nowMillis >= own.Millis+raceOpenMillis {
 		return loses, nil
 	}
-	k, err := t.readKeyHead(e.steps.run.hash)
+	k, err := t.keyedRows.head(e.steps.run.hash)
 	if err != nil {
 		return false, wrapCold(t.shard, err)
 	}
@@ -164,10 +164,10 @@ const keyPageRows = 1024
 // Keys lists up to limit keys in the order of their hashes, without their states. An empty fleet or capability matches
 // all. next is the value of after for the next page, or zero at the end. A page before the end may be empty.
 func (t *Tasks) Keys(fleet, capability string, after KeyHash, limit int, nowMillis int64) (list []KeyInfo, next KeyHash, err error) {
-	rows, more, err := t.rowsBetween(keyedRow(prefixKeyHead, after), payloadKey{prefixKeyHead + 1})
+	rows, more, err := t.store.between(keyedRow(prefixKeyHead, after), payloadKey{prefixKeyHead + 1})
 	for _, row := range rows {
 		next = KeyHash(row.key[1:])
-		k, err := t.loadKeyHead(next, row.stored)
+		k, err := t.keyedRows.loadHead(next, row.stored)
 		if err != nil {
 			return nil, next, wrapCold(t.shard, err)
 		}
@@ -189,7 +189,7 @@ func (t *Tasks) Keys(fleet, capability string, after KeyHash, limit int, nowMill
 // several pages. next is the value of after for the next page, or zero at the end.
 func (t *Tasks) KeyRuns(ref KeyRef, after KeyMessageID) (runs []shard.TaskID, next KeyMessageID, err error) {
 	hash := ref.Hash()
-	rows, more, err := t.rowsBetween(messageRow(prefixKeyReceipt, hash, after), lastKeyedRow(prefixKeyReceipt, hash))
+	rows, more, err := t.store.between(messageRow(prefixKeyReceipt, hash, after), lastKeyedRow(prefixKeyReceipt, hash))
 	for _, row := range rows {
 		receipt, err := decodeReceipt(row.stored)
 		if err != nil {
@@ -208,11 +208,11 @@ func (t *Tasks) KeyRuns(ref KeyRef, after KeyMessageID) (runs []shard.TaskID, ne
 
 // DueKeys returns the keys for one [KeysDue].
 func (t *Tasks) DueKeys(nowMillis int64) (keys []KeyHash, err error) {
-	skipped, err := t.readSkippedMillis()
+	skipped, err := t.keyedRows.skippedMillis()
 	if err != nil {
 		return nil, wrapCold(t.shard, err)
 	}
-	rows, _, err := t.rowsBetween(payloadKey{prefixKeyDue}, keyDueRow(max(nowMillis-skipped, 0)+1, KeyHash{}))
+	rows, _, err := t.store.between(payloadKey{prefixKeyDue}, keyDueRow(max(nowMillis-skipped, 0)+1, KeyHash{}))
 	for _, row := range rows {
 		keys = append(keys, KeyHash(row.key[1+binary.Size(nowMillis):]))
 	}
@@ -227,13 +227,13 @@ func (t *Tasks) KeyChanges() []KeyHash {
 	return t.keyChanges
 }
 
-// rowsBetween returns the first rows strictly between two keys, including those that the checkpoint lacks.
-func (t *Tasks) rowsBetween(after, before payloadKey) (rows []payloadRow, more bool, err error) {
-	err = t.cold.Scan(append(after[:], 0), before[:], func(key, value []byte) bool {
+// between returns the first rows strictly between two keys, including those that the checkpoint lacks.
+func (rs *rowStore) between(after, before payloadKey) (rows []payloadRow, more bool, err error) {
+	err = rs.cold.Scan(append(after[:], 0), before[:], func(key, value []byte) bool {
 		if len(key) != payloadKeySize {
 			return true
 		}
-		if _, changed := t.payloads.lookup(payloadKey(key)); !changed {
+		if _, changed := rs.payloads.lookup(payloadKey(key)); !changed {
 			rows = append(rows, payloadRow{payloadKey(key), wire.Clone(value)})
 		}
 		return len(rows) <= keyPageRows
@@ -241,13 +241,13 @@ func (t *Tasks) rowsBetween(after, before payloadKey) (rows []payloadRow, more b
 	if err != nil {
 		return nil, false, err
 	}
-	for _, batch := range append(slices.Clip(t.payloads.frozen), t.payloads.open) {
+	for _, batch := range append(slices.Clip(rs.payloads.frozen), rs.payloads.open) {
 		for i := range batch.rows {
 			key := &batch.rows[i].key
 			if key[0] != after[0] || bytes.Compare(key[:], after[:]) <= 0 || bytes.Compare(key[:], before[:]) >= 0 {
 				continue
 			}
-			if latest, _ := t.payloads.lookup(*key); latest != nil {
+			if latest, _ := rs.payloads.lookup(*key); latest != nil {
 				rows = append(rows, payloadRow{*key, latest})
 			}
 		}

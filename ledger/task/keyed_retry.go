@@ -122,13 +122,13 @@ func (t *Tasks) hasNewState(e *entry, nowMillis int64) (bool, error) {
 	if !e.keyed() || e.steps.run.applied {
 		return false, nil
 	}
-	k, err := t.readKeyHead(e.steps.run.hash)
+	k, err := t.keyedRows.head(e.steps.run.hash)
 	if err != nil {
 		return false, err
 	}
 	var state []byte
 	if k.stateBytes > 0 && !k.expired(nowMillis) {
-		if state, err = t.readRow(keyedRow(prefixKeyState, k.hash)); err != nil {
+		if state, err = t.store.get(keyedRow(prefixKeyState, k.hash)); err != nil {
 			return false, err
 		}
 	}
@@ -138,7 +138,7 @@ func (t *Tasks) hasNewState(e *entry, nowMillis int64) (bool, error) {
 
 // isStale is hasNewState for Apply, with a head that may not be saved yet.
 func (t *Tasks) isStale(k *keyHead, e *entry) bool {
-	return !e.steps.run.applied && !bytes.Equal(t.keyState(k), t.runInput(e))
+	return !e.steps.run.applied && !bytes.Equal(t.keyedRows.state(k), t.runInput(e))
 }
 
 // failStaleRun ends a run that has left its key's queue.
@@ -157,7 +157,7 @@ func (t *Tasks) chooseOnNewState(e *entry) OnNewState {
 	if t.onNewState != 0 {
 		return t.onNewState
 	}
-	if x := t.effectsOf(mustRead(t.allSteps(e))); x.First != "" || len(x.Children) > 0 {
+	if x := t.effectsOf(mustRead(t.stepRows.all(e))); x.First != "" || len(x.Children) > 0 {
 		return RefuseOnNewState
 	}
 	return RestartOnNewState

@@ -8,6 +8,16 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
+// keyedRows is the component that reads and writes the rows of keyed workflows: heads, states, messages and receipts.
+//
+// It owns no memory. It needs the [rowStore], and the [applyContext] for the shard's format and hash of changes. It
+// knows a key's runs only by their IDs. Saving a head also updates the fleet's usage, so [Tasks.saveKey] is part of
+// the core.
+type keyedRows struct {
+	*applyContext
+	store *rowStore
+}
+
 // A key has no memory of its own. Its rows are written through the payload store's batches, and padded with zeros.
 //
 //	'K' key hash              a keyHead
@@ -56,10 +66,10 @@ func keyDueRow(millis int64, hash KeyHash) (row payloadKey) {
 	return row
 }
 
-// setKeyedRow writes a row, or deletes it if value is nil.
-func (t *Tasks) setKeyedRow(row payloadKey, value []byte) {
-	t.payloads.set(row, value)
-	t.changes = wire.Mix(wire.HashBytes(t.changes, row[:]), uint64(checksum(value)))
+// put writes a row, or deletes it if value is nil.
+func (kr *keyedRows) put(row payloadKey, value []byte) {
+	kr.store.put(row, value)
+	kr.changes = wire.Mix(wire.HashBytes(kr.changes, row[:]), uint64(checksum(value)))
 }
 
 // keyHead is a decoded copy of a key's main row.
@@ -156,20 +166,20 @@ func (k *keyHead) storedBytes() int64 {
 	return int64(len(k.Key)) + k.stateBytes + k.valueBytes + k.mailboxBytes()
 }
 
-// readKeyHead returns an empty head for a key that does not exist.
-func (t *Tasks) readKeyHead(hash KeyHash) (*keyHead, error) {
-	b, err := t.readRow(keyedRow(prefixKeyHead, hash))
+// head returns an empty head for a key that does not exist.
+func (kr *keyedRows) head(hash KeyHash) (*keyHead, error) {
+	b, err := kr.store.get(keyedRow(prefixKeyHead, hash))
 	if b == nil || err != nil {
 		return &keyHead{hash: hash}, err
 	}
-	return t.loadKeyHead(hash, b)
+	return kr.loadHead(hash, b)
 }
 
-// loadKeyHead is decodeKeyHead for a caller that needs the expiry time.
-func (t *Tasks) loadKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
+// loadHead is decodeKeyHead for a caller that needs the expiry time.
+func (kr *keyedRows) loadHead(hash KeyHash, b []byte) (*keyHead, error) {
 	k, err := decodeKeyHead(hash, b)
 	if err == nil && k.expires != 0 {
-		k.skipped, err = t.readSkippedMillis()
+		k.skipped, err = kr.skippedMillis()
 	}
 	return k, err
 }
@@ -180,9 +190,9 @@ func (t *Tasks) saveKey(k *keyHead) {
 	if k.receipts > 0 || k.stateBytes > 0 || !k.open.IsZero() {
 		row = k.append(make([]byte, 0, 128+32*len(k.mailbox)))
 	} else {
-		t.clearKey(k)
+		t.keyedRows.clear(k)
 	}
-	t.setKeyedRow(keyedRow(prefixKeyHead, k.hash), row)
+	t.keyedRows.put(keyedRow(prefixKeyHead, k.hash), row)
 	size := k.storedBytes()
 	t.stored.add(k.Fleet, size-k.counted)
 	k.counted = size
@@ -243,13 +253,13 @@ func decodeKeyMessage(b []byte) (*keyMessage, error) {
 	return m, r.End()
 }
 
-// findKeyMessage returns a message for Apply, or nil.
-func (t *Tasks) findKeyMessage(hash KeyHash, id KeyMessageID) *keyMessage {
-	return mustRead(t.readKeyMessage(hash, id))
+// findMessage returns a message for Apply, or nil.
+func (kr *keyedRows) findMessage(hash KeyHash, id KeyMessageID) *keyMessage {
+	return mustRead(kr.message(hash, id))
 }
 
-func (t *Tasks) readKeyMessage(hash KeyHash, id KeyMessageID) (*keyMessage, error) {
-	b, err := t.readRow(messageRow(prefixKeyMessage, hash, id))
+func (kr *keyedRows) message(hash KeyHash, id KeyMessageID) (*keyMessage, error) {
+	b, err := kr.store.get(messageRow(prefixKeyMessage, hash, id))
 	if b == nil || err != nil {
 		return nil, err
 	}
@@ -277,8 +287,8 @@ func decodeReceipt(b []byte) (*keyReceipt, error) {
 	return p, nil
 }
 
-func (t *Tasks) readReceipt(row payloadKey) (*keyReceipt, error) {
-	b, err := t.readRow(row)
+func (kr *keyedRows) receipt(row payloadKey) (*keyReceipt, error) {
+	b, err := kr.store.get(row)
 	if b == nil || err != nil {
 		return nil, err
 	}

@@ -61,7 +61,7 @@ func (e *entry) queuedRun() bool { return e.keyed() && e.steps.run.Queued }
 
 func (e *entry) keyRef() KeyRef { return KeyRef{e.class.fleet, e.class.capability, e.steps.run.Key} }
 
-func (t *Tasks) keyOf(e *entry) *keyHead { return mustRead(t.readKeyHead(e.steps.run.hash)) }
+func (t *Tasks) keyOf(e *entry) *keyHead { return mustRead(t.keyedRows.head(e.steps.run.hash)) }
 
 func (t *Tasks) inShard(id shard.TaskID) shard.TaskID {
 	binary.BigEndian.PutUint16(id[:], uint16(t.shard))
@@ -91,8 +91,8 @@ func (t *Tasks) startNextRun(k *keyHead) {
 		return
 	}
 	if k.ttl > 0 {
-		k.skipped = mustRead(t.readSkippedMillis())
-		t.setKeyExpiry(k, t.now-k.skipped+k.ttl)
+		k.skipped = mustRead(t.keyedRows.skippedMillis())
+		t.keyedRows.setExpiry(k, t.now-k.skipped+k.ttl)
 	}
 	t.publishKey(k)
 }
@@ -100,11 +100,11 @@ func (t *Tasks) startNextRun(k *keyHead) {
 // createRun opens the run of the oldest message.
 func (t *Tasks) createRun(k *keyHead) {
 	oldest := &k.mailbox[0]
-	m := t.findKeyMessage(k.hash, oldest.id)
+	m := t.keyedRows.findMessage(k.hash, oldest.id)
 	k.open = t.runID(m, oldest)
 	oldest.started = true
 	t.publishKey(k)
-	i, e := t.newRun(k, m, k.open, t.keyState(k))
+	i, e := t.newRun(k, m, k.open, t.keyedRows.state(k))
 	t.takeClasses(e, k.classes, k.salt)
 	t.move(i, e, t.waitingState(e), false)
 }
@@ -182,7 +182,7 @@ func (t *Tasks) reopenRun(k *keyHead, e *entry) {
 		run.applied = true
 		return
 	}
-	t.replaceInput(e, t.keyState(k))
+	t.replaceInput(e, t.keyedRows.state(k))
 	e.recoveryForUpdate().CodeSince = e.steps.seq // the arguments of its steps may contain the former state
 }
 
@@ -200,7 +200,7 @@ func (t *Tasks) rewindStaleRun(i uint32, e *entry, former []byte) {
 	if bytes.Equal(former, t.runInput(e)) {
 		return
 	}
-	w := newRewind(mustRead(t.visibleSteps(e)), e, rewindWorkflow)
+	w := newRewind(mustRead(t.stepRows.visible(e)), e, rewindWorkflow)
 	w.from = 1
 	for _, s := range w.steps {
 		isMessage := s.Kind == StepSignal || s.sendsMessage()

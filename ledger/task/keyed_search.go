@@ -55,7 +55,7 @@ func (s *Search) selectsSpec(spec *Spec, createdMillis int64) bool {
 //
 // It walks the keys and not the open runs, because a busy key could move from a later page of runs to an earlier one.
 func (t *Tasks) FindMessages(s *Search, byMillis int64, after KeyHash) (found []FoundMessage, next KeyHash, _ error) {
-	rows, more, err := t.rowsBetween(keyedRow(prefixKeyHead, after), payloadKey{prefixKeyHead + 1})
+	rows, more, err := t.store.between(keyedRow(prefixKeyHead, after), payloadKey{prefixKeyHead + 1})
 	examined := 0
 	for _, row := range rows {
 		if examined >= MaxKeyMessages {
@@ -100,7 +100,7 @@ func (t *Tasks) appendMessages(found []FoundMessage, k *keyHead, s *Search, byMi
 		}
 	}
 	for _, candidate := range slices.Backward(candidates) {
-		m, err := t.readKeyMessage(k.hash, candidate.Message)
+		m, err := t.keyedRows.message(k.hash, candidate.Message)
 		if err != nil {
 			return nil, err
 		}

@@ -35,12 +35,12 @@ func (t *Tasks) RemainingMessage(send *shard.Record, nowMillis int64) (*MessageP
 	if e == nil || err != nil || !e.keyed() {
 		return nil, wrapCold(t.shard, err)
 	}
-	k, err := t.readKeyHead(e.steps.run.hash)
+	k, err := t.keyedRows.head(e.steps.run.hash)
 	if err != nil {
 		return nil, wrapCold(t.shard, err)
 	}
 	id, _ := ParseKeyMessageID(strings.TrimPrefix(send.Detail, sendDetailPrefix)) // recordSend has written it
-	receipt, err := t.readReceipt(messageRow(prefixKeyReceipt, k.hash, id))
+	receipt, err := t.keyedRows.receipt(messageRow(prefixKeyReceipt, k.hash, id))
 	if receipt == nil {
 		return nil, wrapCold(t.shard, err)
 	}

@@ -10,18 +10,18 @@ func (t *Tasks) RunMessage(id shard.TaskID) (*Step, error) {
 	if e == nil || err != nil || !e.keyed() {
 		return nil, wrapCold(t.shard, err)
 	}
-	row, err := t.readRow(messageRow(prefixKeyMessage, e.steps.run.hash, e.steps.run.starter))
+	row, err := t.store.get(messageRow(prefixKeyMessage, e.steps.run.hash, e.steps.run.starter))
 	if row != nil {
 		m, err := decodeKeyMessage(row)
 		return &Step{Value: m.Value}, wrapCold(t.shard, err)
 	}
 	for seq := e.steps.past().base; seq < e.steps.seq && err == nil; seq++ {
 		var s *Step
-		if s, err = t.stepAt(e, seq+1); s == nil {
+		if s, err = t.stepRows.at(e, seq+1); s == nil {
 			continue
 		}
 		if _, isMessage := s.messageID(); isMessage {
-			t.attachStep(id, s)
+			t.stepRows.attach(id, s)
 			return s, nil
 		}
 	}

@@ -155,7 +155,7 @@ func (t *Tasks) barredAuthors(e *entry, check *Hook) []string {
 		return nil
 	}
 	list := t.coauthors(e)
-	t.eachStep(e, func(s *Step) { // also those that were saved in format 3
+	t.stepRows.each(e, func(s *Step) { // also those that were saved in format 3
 		if s.hasAuthor() {
 			list = lists.Union(list, s.By)
 		}
@@ -168,7 +168,7 @@ func (t *Tasks) barredAuthors(e *entry, check *Hook) []string {
 func (t *Tasks) replays(e *entry, result []byte) bool {
 	same := t.journal.Rules >= shard.Format4 && e.hasSteps() && e.ended == endFailed && e.failures() > 0 && len(result) > 0 && bytes.Equal(t.resultOf(e), result)
 	if same {
-		t.eachStep(e, func(s *Step) { same = same && s.Millis < e.ready })
+		t.stepRows.each(e, func(s *Step) { same = same && s.Millis < e.ready })
 	}
 	return same
 }

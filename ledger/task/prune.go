@@ -115,10 +115,10 @@ func (t *Tasks) trim(c *Trim) shard.Outcome {
 		if !e.x.keepsInput() {
 			t.trimSpec(e)
 		}
-		t.eachStep(e, func(s *Step) {
+		t.stepRows.each(e, func(s *Step) {
 			if s.State == StepDone && !s.hidden() && s.Kind != StepFile && s.Kind != StepUndo && s.Kind != StepQuestion && s.ValueBytes() >= minTrimBytes {
-				t.payloads.freedBytes += int64(len(s.Value))
-				t.clearStep(e, s, t.payloads.noteErased)
+				t.store.payloads.freedBytes += int64(len(s.Value))
+				t.clearStep(e, s, t.store.payloads.noteErased)
 				t.writeStep(i, e, s)
 			}
 		})
@@ -139,7 +139,7 @@ func (t *Tasks) trim(c *Trim) shard.Outcome {
 func (t *Tasks) trimSpec(e *entry) {
 	task := Task{Spec: mustRead(decodeSpec(e.spec))}
 	for _, s := range []slot{slotInput, slotContext} {
-		t.payloads.freedBytes += int64(e.stored.ref(s).size)
+		t.store.payloads.freedBytes += int64(e.stored.ref(s).size)
 		t.dropField(e, s)
 		if inline := task.field(s); len(*inline) >= minTrimBytes {
 			*inline = nil
@@ -148,7 +148,7 @@ func (t *Tasks) trimSpec(e *entry) {
 	before := len(e.spec)
 	e.spec = task.Spec.Append(nil)
 	t.slab.bytes -= before - len(e.spec)
-	t.payloads.freedBytes += int64(before - len(e.spec))
+	t.store.payloads.freedBytes += int64(before - len(e.spec))
 }
 
 // prefixEarlyDeletions, followed by 28 zeros, is the key of the row with a shard's [EarlyDeletions].
@@ -163,7 +163,7 @@ type EarlyDeletions struct {
 
 // EarlyDeletions returns the shard's totals.
 func (t *Tasks) EarlyDeletions() (EarlyDeletions, error) {
-	b, err := t.readRow(payloadKey{prefixEarlyDeletions})
+	b, err := t.store.get(payloadKey{prefixEarlyDeletions})
 	if b == nil || err != nil {
 		return EarlyDeletions{}, wrapCold(t.shard, err)
 	}
@@ -184,5 +184,5 @@ func (t *Tasks) countEarlyDeletions(add EarlyDeletions) {
 	for _, n := range []int64{x.Pruned + add.Pruned, x.Trimmed + add.Trimmed, x.Tombstones + add.Tombstones, x.LastMillis} {
 		row = wire.AppendInt(row, n)
 	}
-	t.payloads.set(payloadKey{prefixEarlyDeletions}, row)
+	t.store.put(payloadKey{prefixEarlyDeletions}, row)
 }

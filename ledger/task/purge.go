@@ -115,7 +115,7 @@ func pageOfRows(all []FleetRow, after [16]byte) (rows []FleetRow, next [16]byte,
 
 // selectRows returns the selected rows among one page of those that are named by 16 bytes and written like payloads.
 func (t *Tasks) selectRows(prefix byte, after [16]byte, selects func(row *FleetRow, value []byte) (bool, error)) (rows []FleetRow, next [16]byte, err error) {
-	page, more, err := t.rowsBetween(keyedRow(prefix, after), payloadKey{prefix + 1})
+	page, more, err := t.store.between(keyedRow(prefix, after), payloadKey{prefix + 1})
 	for _, stored := range page {
 		row := FleetRow{Name: [16]byte(stored.key[1:])}
 		selected, err := selects(&row, stored.stored)
@@ -205,22 +205,22 @@ func (t *Tasks) fleetKeys(fleet string, after [16]byte) ([]FleetRow, [16]byte, e
 }
 
 func (t *Tasks) purgeIdleKey(c *PurgeTaskRows, row FleetRow) bool {
-	k := mustRead(t.readKeyHead(row.Name))
+	k := mustRead(t.keyedRows.head(row.Name))
 	if k.Fleet != c.Fleet || k.revision != row.Revision || k.busy() {
 		return false
 	}
 	for more := k.receipts > 0; more; { // the receipts that no retained run owns
 		var receipts []payloadRow
 		var err error
-		receipts, more, err = t.rowsBetween(keyedRow(prefixKeyReceipt, k.hash), lastKeyedRow(prefixKeyReceipt, k.hash))
+		receipts, more, err = t.store.between(keyedRow(prefixKeyReceipt, k.hash), lastKeyedRow(prefixKeyReceipt, k.hash))
 		for _, receipt := range mustRead(receipts, err) {
-			t.setKeyedRow(receipt.key, nil)
+			t.keyedRows.put(receipt.key, nil)
 		}
 	}
 	k.receipts = 0
-	t.setKeyedRow(keyDueRow(0, k.hash), nil) // written by a repair
-	t.clearKey(k)
-	t.purgeKey(k.hash)
+	t.keyedRows.put(keyDueRow(0, k.hash), nil) // written by a repair
+	t.keyedRows.clear(k)
+	t.keyedRows.purge(k.hash)
 	t.publishKey(k)
 	return true
 }
@@ -228,7 +228,7 @@ func (t *Tasks) purgeIdleKey(c *PurgeTaskRows, row FleetRow) bool {
 // purgeMail deletes messages, and asks for the older versions of their rows to be removed from the disk.
 func (t *Tasks) purgeMail(c *PurgeTaskRows) int {
 	deleted := t.mail.purge(c)
-	t.payloads.notePurged(prefixRange(prefixMessage))
+	t.store.payloads.notePurged(prefixRange(prefixMessage))
 	return deleted
 }
 
@@ -245,7 +245,7 @@ func (t *Tasks) purgeStepBytes(c *PurgeTaskRows, row FleetRow) bool {
 	if uint64(mustRead(t.StepBytes(c.Fleet))) != row.Revision {
 		return false
 	}
-	t.payloads.set(stepBytesKey(c.Fleet), nil)
+	t.store.put(stepBytesKey(c.Fleet), nil)
 	return true
 }
 

@@ -726,7 +726,7 @@ type Unsaved struct {
 
 // Unsaved returns the changes that the next checkpoint will write.
 func (t *Tasks) Unsaved() Unsaved {
-	return Unsaved{len(t.dirty), t.payloads.freedBytes, len(t.payloads.purged) > 0}
+	return Unsaved{len(t.dirty), t.store.payloads.freedBytes, len(t.store.payloads.purged) > 0}
 }
 
 // DiskBytes estimates the size of a task's rows and payloads before compression. The payloads need not be loaded.

@@ -159,7 +159,7 @@ func (t *Tasks) reconcileChildren(e *entry, g *gap) {
 		}
 	}
 	for _, o := range e.steps.open {
-		s := mustRead(t.stepAt(e, o.seq))
+		s := mustRead(t.stepRows.at(e, o.seq))
 		if s == nil || s.Kind != StepChild {
 			continue
 		}
@@ -183,7 +183,7 @@ func (t *Tasks) reconcileSuccessors(e *entry, g *gap) {
 	if g.own || g.FromMillis == 0 || !e.outlived() || e.updated < g.FromMillis {
 		return
 	}
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		if s.Detached && !s.Unreached && !s.Effect && s.State == StepDone && g.affects(s.Child) && s.Millis > e.completed && s.Millis >= g.FromMillis {
 			t.outbox.send(g.Shard, &Spawn{StepRef: StepRef{e.id, s.Name, s.First}, Child: s.Child, Restored: true})
 		}

@@ -208,7 +208,7 @@ func (t *Tasks) slept(e *entry, s *Step) {
 	if len(x.lost) > 0 || s.OpenMillis <= t.restoredAt && !x.open[0].awaited {
 		return // the lost history may have created children during the sleep
 	}
-	opened := mustRead(decodeStep(s.Seq, mustRead(t.readRow(stepKey(e.id, s.Seq))))) // without later clock steps
+	opened := mustRead(decodeStep(s.Seq, mustRead(t.store.get(stepKey(e.id, s.Seq))))) // without later clock steps
 	x.earliest = t.earliest(e) + opened.DueMillis - opened.OpenMillis
 }
 
@@ -225,11 +225,11 @@ func (t *Tasks) noteLoss(l shard.Loss) {
 }
 
 func (t *Tasks) saveLosses() {
-	t.payloads.set(payloadKey{prefixRestored}, t.losses.Append(wire.AppendInt(nil, t.restoredAt)))
+	t.store.put(payloadKey{prefixRestored}, t.losses.Append(wire.AppendInt(nil, t.restoredAt)))
 }
 
 func (t *Tasks) loadLosses() error {
-	b, err := t.readRow(payloadKey{prefixRestored})
+	b, err := t.store.get(payloadKey{prefixRestored})
 	if b == nil || err != nil {
 		return err
 	}

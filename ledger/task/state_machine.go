@@ -100,10 +100,13 @@ type Tasks struct {
 
 	previous int64 // now, before the current log entry
 
-	payloads payloadStore
-	carried  [taskSlots]carriedField // the compressed fields of the current command
-	carries  bool                    // the current command is a Submit with compressed fields
-	patch    pendingPatch
+	store     rowStore
+	stepRows  stepRows
+	keyedRows keyedRows
+
+	carried [taskSlots]carriedField // the compressed fields of the current command
+	carries bool                    // the current command is a Submit with compressed fields
+	patch   pendingPatch
 
 	changed []uint32 // slab indexes changed by the current command
 	row     []byte   // scratch
@@ -143,7 +146,10 @@ func (t *Tasks) reset() {
 	t.booked = reservations{applyContext: &t.applyContext}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.limits = limitTable{applyContext: &t.applyContext, outbox: &t.outbox, changed: &t.extras}
-	t.pending, t.waiting, t.payloads = nil, waitingIndex{}, payloadStore{}
+	t.pending, t.waiting = nil, waitingIndex{}
+	t.store = rowStore{applyContext: &t.applyContext}
+	t.stepRows = stepRows{store: &t.store}
+	t.keyedRows = keyedRows{applyContext: &t.applyContext, store: &t.store}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys, t.generations = nil, nil
 	t.keyChanges = nil

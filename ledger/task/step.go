@@ -575,18 +575,18 @@ func indexKey(id shard.TaskID, kind byte, name string) (k payloadKey) {
 	return k
 }
 
-// readRow returns a row that was written through the payload store's batches, or nil.
-func (t *Tasks) readRow(key payloadKey) ([]byte, error) {
-	if b, known := t.payloads.lookup(key); known {
+// get returns a row that was written through the payload store's batches, or nil.
+func (rs *rowStore) get(key payloadKey) ([]byte, error) {
+	if b, known := rs.payloads.lookup(key); known {
 		return b, nil
 	}
-	b, _, err := t.cold.Get(slices.Clone(key[:]))
+	b, _, err := rs.cold.Get(slices.Clone(key[:]))
 	return b, err
 }
 
-// stepAt returns the step whose latest change has the given number, or nil.
-func (t *Tasks) stepAt(e *entry, seq uint32) (*Step, error) {
-	b, err := t.readRow(stepKey(e.id, seq))
+// at returns the step whose latest change has the given number, or nil.
+func (sr *stepRows) at(e *entry, seq uint32) (*Step, error) {
+	b, err := sr.store.get(stepKey(e.id, seq))
 	if b == nil || err != nil {
 		return nil, err
 	}
@@ -598,7 +598,7 @@ func (t *Tasks) stepAt(e *entry, seq uint32) (*Step, error) {
 }
 
 // readIndex returns the number in an index entry, or 0.
-func (t *Tasks) readIndex(e *entry, kind byte, name string) (uint32, error) {
+func (sr *stepRows) readIndex(e *entry, kind byte, name string) (uint32, error) {
 	if !e.hasSteps() {
 		return 0, nil
 	}
@@ -606,7 +606,7 @@ func (t *Tasks) readIndex(e *entry, kind byte, name string) (uint32, error) {
 	if f := &e.steps.filter; f[0]>>(key[17]%64)&1 == 0 || f[1]>>(key[18]%64)&1 == 0 {
 		return 0, nil
 	}
-	b, err := t.readRow(key)
+	b, err := sr.store.get(key)
 	if b == nil || err != nil {
 		return 0, err
 	}
@@ -615,13 +615,13 @@ func (t *Tasks) readIndex(e *entry, kind byte, name string) (uint32, error) {
 	return n, r.End()
 }
 
-// stepByIndex returns the step that an index entry refers to, or nil.
-func (t *Tasks) stepByIndex(e *entry, kind byte, name string) (*Step, error) {
-	seq, err := t.readIndex(e, kind, name)
+// byIndex returns the step that an index entry refers to, or nil.
+func (sr *stepRows) byIndex(e *entry, kind byte, name string) (*Step, error) {
+	seq, err := sr.readIndex(e, kind, name)
 	if seq == 0 || err != nil {
 		return nil, err
 	}
-	s, err := t.stepAt(e, seq)
+	s, err := sr.at(e, seq)
 	if s == nil && err == nil {
 		err = fmt.Errorf("the index refers to missing step %d: %w", seq, wire.ErrMalformed)
 	}
@@ -636,23 +636,23 @@ func mustRead[T any](v T, err error) T {
 	return v
 }
 
-// stepNamed returns a task's step for Apply, or nil.
-func (t *Tasks) stepNamed(e *entry, name string) *Step {
-	return mustRead(t.stepByIndex(e, indexName, name))
+// named returns a task's step for Apply, or nil.
+func (sr *stepRows) named(e *entry, name string) *Step {
+	return mustRead(sr.byIndex(e, indexName, name))
 }
 
-func (t *Tasks) writeIndex(e *entry, kind byte, name string, n uint32) {
+func (sr *stepRows) writeIndex(e *entry, kind byte, name string, n uint32) {
 	key := indexKey(e.id, kind, name)
 	e.steps.filter[0] |= 1 << (key[17] % 64)
 	e.steps.filter[1] |= 1 << (key[18] % 64)
-	t.payloads.set(key, wire.AppendUint(nil, uint64(n)))
+	sr.store.put(key, wire.AppendUint(nil, uint64(n)))
 }
 
 // writeStep stores a step under its current Seq. The task must be in memory.
 func (t *Tasks) writeStep(i uint32, e *entry, s *Step) {
 	t.row = s.appendRow(t.row[:0])
 	e.steps.sum = wire.HashBytes(wire.Mix(e.steps.sum, uint64(s.Seq)), t.row)
-	t.payloads.set(stepKey(e.id, s.Seq), wire.Clone(t.row))
+	t.store.put(stepKey(e.id, s.Seq), wire.Clone(t.row))
 	t.touch(i, e)
 	t.noteStepChange(e.id)
 }
@@ -667,10 +667,10 @@ func (t *Tasks) publishStep(i uint32, e *entry, s *Step) {
 		}
 		s.First = x.seq
 	} else {
-		t.payloads.set(stepKey(e.id, s.Seq), nil)
+		t.store.put(stepKey(e.id, s.Seq), nil)
 	}
 	s.Seq, s.Millis, e.updated = x.seq, t.now, t.now
-	t.writeIndex(e, indexName, s.Name, s.Seq)
+	t.stepRows.writeIndex(e, indexName, s.Name, s.Seq)
 	t.writeStep(i, e, s)
 }
 
@@ -679,7 +679,7 @@ func (t *Tasks) storePayload(e *entry, b []byte) stepPayload {
 	x := e.stepSet()
 	p := stepPayload{payloadRef{seq: t.journal.Head.Seq, size: uint32(len(b)), sum: checksum(b)}, taskSlots + slot(x.slots)}
 	x.slots++
-	t.payloads.put(e.id, p.slot, &p.ref, t.pack.keep(b))
+	t.store.payloads.put(e.id, p.slot, &p.ref, t.pack.keep(b))
 	return p
 }
 
@@ -702,13 +702,13 @@ func (t *Tasks) StepChanges() []shard.TaskID {
 	return t.stepChanges
 }
 
-// eachStep calls fn for the steps that a task has now, in the order of their Seq. fn may change or delete its step.
-func (t *Tasks) eachStep(e *entry, fn func(*Step)) {
+// each calls fn for the steps that a task has now, in the order of their Seq. fn may change or delete its step.
+func (sr *stepRows) each(e *entry, fn func(*Step)) {
 	if e.steps == nil {
 		return
 	}
 	for seq, last := e.steps.past().base, e.steps.seq; seq < last; seq++ {
-		if s := mustRead(t.stepAt(e, seq+1)); s != nil {
+		if s := mustRead(sr.at(e, seq+1)); s != nil {
 			fn(s)
 		}
 	}
@@ -719,7 +719,7 @@ func (t *Tasks) clearStep(e *entry, s *Step, note func(shard.TaskID, slot, *payl
 	t.countStepBytes(e, -s.size(), 0)
 	if p := &s.stored; p.ref.size > 0 {
 		note(e.id, p.slot, &p.ref)
-		t.payloads.delete(e.id, p.slot, &p.ref)
+		t.store.payloads.delete(e.id, p.slot, &p.ref)
 	}
 	t.dropParts(e, s, note)
 	s.Value, s.stored, s.Error, s.Question = nil, stepPayload{}, "", nil
@@ -728,19 +728,19 @@ func (t *Tasks) clearStep(e *entry, s *Step, note func(shard.TaskID, slot, *payl
 
 // deleteStep deletes a step with its payloads and index entries.
 func (t *Tasks) deleteStep(e *entry, s *Step) {
-	t.payloads.freedBytes += int64(len(s.Value) + len(s.Name) + deletedRowBytes)
-	t.clearStep(e, s, t.payloads.noteEvicted)
+	t.store.payloads.freedBytes += int64(len(s.Value) + len(s.Name) + deletedRowBytes)
+	t.clearStep(e, s, t.store.payloads.noteEvicted)
 	t.unlinkStep(e, s)
 }
 
 // unlinkStep deletes a step's row and index entries.
 func (t *Tasks) unlinkStep(e *entry, s *Step) {
 	x := e.steps
-	t.payloads.set(stepKey(e.id, s.Seq), nil)
-	t.payloads.set(indexKey(e.id, indexName, s.Name), nil)
+	t.store.put(stepKey(e.id, s.Seq), nil)
+	t.store.put(indexKey(e.id, indexName, s.Name), nil)
 	if s.Kind == StepSignal {
-		t.payloads.set(indexKey(e.id, indexSignals, s.signalName()), nil)
-		t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
+		t.store.put(indexKey(e.id, indexSignals, s.signalName()), nil)
+		t.store.put(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
 	}
 	if s.Kind == StepChild {
 		t.forgetChild(e, s.Child)
@@ -763,7 +763,7 @@ func (t *Tasks) evictSteps(e *entry) {
 	if e.keyed() && e.ended != endPruned {
 		t.evictReceipts(e.id)
 	}
-	t.eachStep(e, func(s *Step) { t.deleteStep(e, s) })
+	t.stepRows.each(e, func(s *Step) { t.deleteStep(e, s) })
 	t.forgetSignals(e)
 	e.steps = nil
 }
@@ -779,14 +779,14 @@ func (t *Tasks) eraseSteps(i uint32, e *entry) {
 	if !e.hasSteps() {
 		return
 	}
-	t.eachStep(e, func(s *Step) {
-		t.clearStep(e, s, t.payloads.noteErased)
+	t.stepRows.each(e, func(s *Step) {
+		t.clearStep(e, s, t.store.payloads.noteErased)
 		if s.recordsRequests() { // its name is a digest of its content
 			t.unlinkStep(e, s)
 			return
 		}
 		if s.Kind == StepSignal {
-			t.payloads.set(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
+			t.store.put(indexKey(e.id, indexSignalKey, signalKey(s.signalName(), s.key)), nil)
 		}
 		s.Fingerprint, s.Scope, s.request, s.key = "", "", [32]byte{}, ""
 		t.writeStep(i, e, s)

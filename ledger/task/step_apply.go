@@ -143,7 +143,7 @@ func (t *Tasks) checkSteps(e *entry, list []NewStep) ([]*Step, shard.Outcome) {
 		if names != nil {
 			names[s.Name] = true
 		}
-		found[k] = t.stepNamed(e, s.Name)
+		found[k] = t.stepRows.named(e, s.Name)
 		isNew := found[k] == nil || s.Kind == StepUndo && t.replacesUndo(e, found[k], s)
 		switch {
 		case s.Kind == StepUndo && (e.guarantee == shard.ExactlyOnce || e.x != nil && e.x.Role != RoleNone):
@@ -357,7 +357,7 @@ func (t *Tasks) expireSteps(i uint32, e *entry) bool {
 	}
 	x.due = 0 // computed once, after the loop
 	for _, seq := range due {
-		s, value := mustRead(t.stepAt(e, seq)), []byte("null")
+		s, value := mustRead(t.stepRows.at(e, seq)), []byte("null")
 		if s.Kind != StepSleep {
 			s.Error, s.Code, value = "the "+s.Kind.String()+" timed out", StepTimedOut, nil
 		} else {
@@ -444,7 +444,7 @@ func (t *Tasks) checkAwaited(e *entry, c *Suspend) (open []uint32, o shard.Outco
 	}
 	seen := make(map[uint32]bool, len(c.Names))
 	for _, name := range c.Names {
-		seq := mustRead(t.readIndex(e, indexName, name))
+		seq := mustRead(t.stepRows.readIndex(e, indexName, name))
 		if seq == 0 {
 			return nil, e.rejectStep(shard.Invalid, "the task has no step %.80q; open it before suspending", name)
 		}
@@ -500,7 +500,7 @@ func (t *Tasks) signal(c *Signal) shard.Outcome {
 	if e == nil {
 		return o
 	}
-	if s := mustRead(t.stepByIndex(e, indexSignalKey, signalKey(c.Name, c.Key))); s != nil && e.ended != endErased {
+	if s := mustRead(t.stepRows.byIndex(e, indexSignalKey, signalKey(c.Name, c.Key))); s != nil && e.ended != endErased {
 		o = e.outcome(shard.OK, true)
 		if deleted := e.trimmed() != nil && s.ValueBytes() == 0; !deleted && !s.holdsValue(c.Value) {
 			o = e.outcome(shard.KeyReused, false)
@@ -511,7 +511,7 @@ func (t *Tasks) signal(c *Signal) shard.Outcome {
 	if o, repeats := t.repeatsReadSignal(e, c); repeats {
 		return o
 	}
-	if s := t.stepNamed(e, c.Name); s != nil && s.Kind == StepQuestion {
+	if s := t.stepRows.named(e, c.Name); s != nil && s.Kind == StepQuestion {
 		return e.outcome(shard.IsQuestion, false)
 	}
 	if e.state.Terminal() || e.undoing() {
@@ -540,15 +540,15 @@ func (t *Tasks) signal(c *Signal) shard.Outcome {
 
 // indexSignal indexes the step of the nth signal of a name.
 func (t *Tasks) indexSignal(e *entry, s *Step, n uint32) {
-	t.writeIndex(e, indexSignalKey, signalKey(s.signalName(), s.key), s.Seq)
-	t.writeIndex(e, indexSignals, s.signalName(), n)
+	t.stepRows.writeIndex(e, indexSignalKey, signalKey(s.signalName(), s.key), s.Seq)
+	t.stepRows.writeIndex(e, indexSignals, s.signalName(), n)
 }
 
 // nextSignal returns the open or new step for the next signal of a name, and its position among them.
 func (t *Tasks) nextSignal(e *entry, name string) (*Step, uint32) {
-	for n := mustRead(t.readIndex(e, indexSignals, name)) + 1; ; n++ {
+	for n := mustRead(t.stepRows.readIndex(e, indexSignals, name)) + 1; ; n++ {
 		full := name + "#" + strconv.FormatUint(uint64(n), 10)
-		switch s := t.stepNamed(e, full); {
+		switch s := t.stepRows.named(e, full); {
 		case s == nil:
 			return &Step{Name: full, Kind: StepSignal, OpenMillis: t.now, Unread: true}, n
 		case s.Kind == StepSignal && s.State == StepOpen:
@@ -562,7 +562,7 @@ func (t *Tasks) answerStep(c *AnswerStep) shard.Outcome {
 	if e == nil {
 		return o
 	}
-	s := t.stepNamed(e, c.Name)
+	s := t.stepRows.named(e, c.Name)
 	switch {
 	case s == nil || s.Kind != StepQuestion || s.First != c.First:
 		return e.rejectStep(shard.Invalid, "question %.80q was replaced by a retry of its task", c.Name)

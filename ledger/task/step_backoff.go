@@ -31,7 +31,7 @@ func (t *Tasks) backoffError(e *entry) string {
 		if o.kind != StepSleep || !o.awaited {
 			continue
 		}
-		if s := mustRead(t.stepAt(e, o.seq)); s.backoff() {
+		if s := mustRead(t.stepRows.at(e, o.seq)); s.backoff() {
 			return wire.Cut(backoffErrorPrefix(parentName(s.Name))+s.Error, wire.MaxErrorBytes)
 		}
 	}

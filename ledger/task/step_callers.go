@@ -427,7 +427,7 @@ func (t *Tasks) grantClaim(e *entry, evicted bool, c *UndoClaim) claimStage {
 		}
 	} else if !evicted {
 		var below []claimTarget
-		t.eachStep(e, func(s *Step) {
+		t.stepRows.each(e, func(s *Step) {
 			if s.needsClaim() {
 				below = append(below, e.targetOf(s))
 			}
@@ -493,10 +493,10 @@ const maxProbeHops = 32
 
 // hasHandedOver reports whether a task no longer reaches its child via, and another call has adopted the effect there.
 func (t *Tasks) hasHandedOver(e *entry, via, effect shard.TaskID) bool {
-	if e.ended == endPruned || t.stepNamed(e, ClaimName(effect)) == nil {
+	if e.ended == endPruned || t.stepRows.named(e, ClaimName(effect)) == nil {
 		return false
 	}
-	return !reachedChildren(mustRead(t.allSteps(e)))[via]
+	return !reachedChildren(mustRead(t.stepRows.all(e)))[via]
 }
 
 // indexGivenUp is the kind of index entry that marks a child which other callers may undo.
@@ -517,7 +517,7 @@ func (t *Tasks) giveUp(i uint32, e *entry, child shard.TaskID, how uint32) {
 	}
 	t.touch(i, e)
 	e.recoveryForUpdate().sharing.gaveUp = true
-	t.writeIndex(e, indexGivenUp, string(child[:]), how)
+	t.stepRows.writeIndex(e, indexGivenUp, string(child[:]), how)
 }
 
 // givenUp returns the value of a child's indexGivenUp entry, or 0.
@@ -525,7 +525,7 @@ func (t *Tasks) givenUp(e *entry, child shard.TaskID) uint32 {
 	if x := e.steps; x.recovery == nil || !x.recovery.sharing.gaveUp {
 		return 0
 	}
-	return mustRead(t.readIndex(e, indexGivenUp, string(child[:])))
+	return mustRead(t.stepRows.readIndex(e, indexGivenUp, string(child[:])))
 }
 
 func (t *Tasks) hasLostClaim(e *entry, child shard.TaskID) bool {
@@ -534,7 +534,7 @@ func (t *Tasks) hasLostClaim(e *entry, child shard.TaskID) bool {
 
 func (t *Tasks) forgetGivenUp(e *entry, child shard.TaskID) {
 	if t.givenUp(e, child) != 0 {
-		t.payloads.set(indexKey(e.id, indexGivenUp, string(child[:])), nil)
+		t.store.put(indexKey(e.id, indexGivenUp, string(child[:])), nil)
 	}
 }
 
@@ -544,7 +544,7 @@ func (t *Tasks) rewindGivenUp(i uint32, e *entry) {
 		return
 	}
 	var children []shard.TaskID
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		if s.Kind != StepChild || t.givenUp(e, s.Child) == 0 {
 			return
 		}

@@ -221,7 +221,7 @@ func (t *Tasks) childReport(c *ChildReport, classes []string, salt [16]byte) sha
 	i, e := t.find(c.Parent)
 	var s *Step
 	if e != nil {
-		s = t.stepNamed(e, c.Name)
+		s = t.stepRows.named(e, c.Name)
 	}
 	if s == nil || s.Kind != StepChild || s.First != c.First || t.replaced(s, c.Child) {
 		// After a loss, the parent may be about to repeat the step and find this child by its key.
@@ -373,14 +373,14 @@ func (t *Tasks) stepsFinished(i uint32, e *entry) {
 func (t *Tasks) releaseChildren(e *entry) {
 	x := e.steps
 	if x.past().Rewrites > 0 { // retired steps are not listed as open
-		t.eachStep(e, func(s *Step) { t.releaseChild(e, s) })
+		t.stepRows.each(e, func(s *Step) { t.releaseChild(e, s) })
 		return
 	}
 	for _, o := range slices.Clone(x.open) {
 		if o.kind != StepChild {
 			continue
 		}
-		if s := mustRead(t.stepAt(e, o.seq)); s != nil {
+		if s := mustRead(t.stepRows.at(e, o.seq)); s != nil {
 			t.releaseChild(e, s)
 		}
 	}

@@ -60,7 +60,7 @@ func (t *Tasks) continueTask(c *Continue) shard.Outcome {
 // awaitsDetachedID reports whether a detached child has yet to report. It would be released if its step were gone by then.
 func (t *Tasks) awaitsDetachedID(e *entry) bool {
 	return e.steps != nil && slices.ContainsFunc(e.steps.open, func(o openStep) bool {
-		s := mustRead(t.stepAt(e, o.seq))
+		s := mustRead(t.stepRows.at(e, o.seq))
 		return s.Detached && s.Child.IsZero()
 	})
 }
@@ -88,7 +88,7 @@ func (t *Tasks) replaceInput(e *entry, input []byte) {
 // restartSteps deletes all steps but the unread signals and the published values, and releases the open children.
 func (t *Tasks) restartSteps(i uint32, e *entry) {
 	var unread []*Step
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		if s.Name == publishedName {
 			return
 		}
@@ -106,7 +106,7 @@ func (t *Tasks) restartSteps(i uint32, e *entry) {
 	e.steps.seq++ // readers see a change, and the task counts as having steps
 	e.steps.history.base = e.steps.seq
 	t.noteStepChange(e.id)
-	if s := t.stepNamed(e, publishedName); s != nil {
+	if s := t.stepRows.named(e, publishedName); s != nil {
 		t.publishStep(i, e, s)
 	}
 	for _, s := range unread {
@@ -126,17 +126,17 @@ func (t *Tasks) rememberSignal(e *entry, s *Step) {
 	h, key := e.steps.history, signalKey(s.signalName(), s.key)
 	place := t.forgetSignal(e, h.signalKeys%RememberedSignals)
 	h.signalKeys++
-	t.writeIndex(e, indexReadSignal, key, s.valueChecksum()|1)
+	t.stepRows.writeIndex(e, indexReadSignal, key, s.valueChecksum()|1)
 	row := indexKey(e.id, indexReadSignal, key)
-	t.payloads.set(place, row[:])
+	t.store.put(place, row[:])
 }
 
 // forgetSignal empties a place in the ring, and returns the key of its row.
 func (t *Tasks) forgetSignal(e *entry, n uint32) payloadKey {
 	place := indexKey(e.id, indexSignalRing, strconv.FormatUint(uint64(n), 10))
-	if row := mustRead(t.readRow(place)); len(row) == len(place) {
-		t.payloads.set(payloadKey(row), nil)
-		t.payloads.set(place, nil)
+	if row := mustRead(t.store.get(place)); len(row) == len(place) {
+		t.store.put(payloadKey(row), nil)
+		t.store.put(place, nil)
 	}
 	return place
 }
@@ -159,7 +159,7 @@ func (t *Tasks) repeatsReadSignal(e *entry, c *Signal) (o shard.Outcome, repeats
 	if e.steps.past().signalKeys == 0 {
 		return o, false
 	}
-	sum := mustRead(t.readIndex(e, indexReadSignal, signalKey(c.Name, c.Key)))
+	sum := mustRead(t.stepRows.readIndex(e, indexReadSignal, signalKey(c.Name, c.Key)))
 	o = e.outcome(shard.OK, true)
 	if sum != checksum(c.Value)|1 {
 		o = e.outcome(shard.KeyReused, false)

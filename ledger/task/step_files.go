@@ -37,7 +37,7 @@ func (t *Tasks) filePart(c *FilePart) shard.Outcome {
 	if e == nil {
 		return o
 	}
-	s := t.stepNamed(e, c.Name)
+	s := t.stepRows.named(e, c.Name)
 	restart := s == nil || s.upload != c.Upload
 	switch {
 	case c.Discards():
@@ -61,7 +61,7 @@ func (t *Tasks) filePart(c *FilePart) shard.Outcome {
 		t.openStep(i, e, s, dueBasis{})
 	}
 	if restart {
-		t.dropParts(e, s, t.payloads.noteEvicted)
+		t.dropParts(e, s, t.store.payloads.noteEvicted)
 		s.upload, s.By = c.Upload, c.Agent
 	}
 	if len(c.Data) > 0 {
@@ -104,7 +104,7 @@ func (t *Tasks) dropParts(e *entry, s *Step, note func(shard.TaskID, slot, *payl
 	for k := range s.parts {
 		p := &s.parts[k]
 		note(e.id, p.slot, &p.ref)
-		t.payloads.delete(e.id, p.slot, &p.ref)
+		t.store.payloads.delete(e.id, p.slot, &p.ref)
 	}
 	s.parts = nil
 }

@@ -67,7 +67,7 @@ func (t *Tasks) fork(c *Fork) shard.Outcome {
 	w := t.planFork(source, from)
 	binding := w.dropRepeatedUndos()
 	rows := w.steps[:len(w.steps):len(w.steps)]
-	t.eachStep(source, func(s *Step) {
+	t.stepRows.each(source, func(s *Step) {
 		if s.hidden() {
 			rows = append(rows, s)
 		}
@@ -110,7 +110,7 @@ func (t *Tasks) planFork(source *entry, from uint32) *rewind {
 	if !source.recovery().sharing.gaveUp {
 		return t.planRewind(source, from)
 	}
-	steps := mustRead(t.visibleSteps(source))
+	steps := mustRead(t.stepRows.visible(source))
 	for _, s := range steps {
 		if s.Kind == StepChild && !s.Undone && t.givenUp(source, s.Child) != 0 {
 			s.Undone, s.undoable, s.childRound = true, false, givenUpRound
@@ -161,7 +161,7 @@ func (t *Tasks) readForCopy(source *entry, rows []*Step, w *rewind) (map[slot][]
 		return nil, source.rejectStep(shard.StepTooLarge, "a fork copies at most %d bytes of step values and files; fork from an earlier step", MaxForkBytes)
 	}
 	for _, s := range rows {
-		t.attachStep(source.id, s)
+		t.stepRows.attach(source.id, s)
 		for _, p := range s.payloads() {
 			b, err := s.source.read(p)
 			if errors.Is(err, ErrPayloadGone) {
@@ -210,9 +210,9 @@ func (t *Tasks) copyStep(i uint32, e, source *entry, s *Step, content map[slot][
 		e.steps.addOpen(openStep{due: o.due, seq: o.seq, kind: o.kind, dueBasis: o.dueBasis})
 	}
 	t.countStepBytes(e, s.size(), s.FileBytes())
-	t.writeIndex(e, indexName, s.Name, s.Seq)
+	t.stepRows.writeIndex(e, indexName, s.Name, s.Seq)
 	if s.key != "" {
-		t.indexSignal(e, s, mustRead(t.readIndex(source, indexSignals, s.signalName())))
+		t.indexSignal(e, s, mustRead(t.stepRows.readIndex(source, indexSignals, s.signalName())))
 	}
 	t.writeStep(i, e, s)
 }

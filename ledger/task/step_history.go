@@ -112,21 +112,21 @@ func (t *Tasks) applyNotes(i uint32, e *entry, n *StepNotes) {
 	x := e.steps
 	x.noteVersion(n.Version)
 	for _, name := range n.Unreached {
-		if s := t.stepNamed(e, name); s != nil && s.hasChild() && !s.Unreached && !e.checkpointCovers(s) {
+		if s := t.stepRows.named(e, name); s != nil && s.hasChild() && !s.Unreached && !e.checkpointCovers(s) {
 			s.Unreached, s.unreachedAt = true, x.seq
 			x.historyForUpdate().Rewrites++
 			t.writeStep(i, e, s)
 		}
 	}
 	for _, name := range n.Mismatched {
-		if s := t.stepNamed(e, name); s != nil && !s.Mismatched {
+		if s := t.stepRows.named(e, name); s != nil && !s.Mismatched {
 			s.Mismatched = true
 			x.historyForUpdate().Mismatched++
 			t.writeStep(i, e, s)
 		}
 	}
 	for _, name := range n.Withdrawn {
-		switch s := t.stepNamed(e, name); {
+		switch s := t.stepRows.named(e, name); {
 		case s == nil:
 		case s.Kind == StepSignal:
 			t.markUnread(i, e, s)
@@ -167,7 +167,7 @@ func (t *Tasks) markUnread(i uint32, e *entry, s *Step) {
 		e.steps.setDue(s.Seq, 0, dueBasis{})
 	default:
 		if !t.hasLaterSignal(e, s) {
-			t.clearStep(e, s, t.payloads.noteEvicted)
+			t.clearStep(e, s, t.store.payloads.noteEvicted)
 			s.Code = ""
 			t.openStep(i, e, s, dueBasis{})
 		}
@@ -179,7 +179,7 @@ func (t *Tasks) markUnread(i uint32, e *entry, s *Step) {
 // hasLaterSignal reports whether a signal was delivered to a later step of the same name as s.
 func (t *Tasks) hasLaterSignal(e *entry, s *Step) bool {
 	n, _ := strconv.ParseUint(s.Name[strings.LastIndexByte(s.Name, '#')+1:], 10, 32)
-	return uint32(n) < mustRead(t.readIndex(e, indexSignals, s.signalName()))
+	return uint32(n) < mustRead(t.stepRows.readIndex(e, indexSignals, s.signalName()))
 }
 
 // reach handles a holder's request for a step that exists.
@@ -231,14 +231,14 @@ func OriginalName(name string) string {
 func (t *Tasks) retire(i uint32, e *entry, s *Step) {
 	x := e.steps
 	if s.Rewound && !s.Effect {
-		t.clearStep(e, s, t.payloads.noteEvicted)
+		t.clearStep(e, s, t.store.payloads.noteEvicted)
 	}
-	t.payloads.set(indexKey(e.id, indexName, s.Name), nil)
+	t.store.put(indexKey(e.id, indexName, s.Name), nil)
 	x.removeOpen(s.Seq)
 	x.count--
 	s.Name = hiddenPrefix + strconv.FormatUint(uint64(s.Seq), 10) + " " + s.Name
 	s.Unreached = true
-	t.writeIndex(e, indexName, s.Name, s.Seq)
+	t.stepRows.writeIndex(e, indexName, s.Name, s.Seq)
 	t.writeStep(i, e, s)
 }
 
@@ -257,7 +257,7 @@ func (t *Tasks) claimChild(c *ClaimChild) shard.Outcome {
 	if e == nil || !e.hasSteps() {
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	}
-	s := t.stepNamed(e, ClaimName(c.Child))
+	s := t.stepRows.named(e, ClaimName(c.Child))
 	if s == nil {
 		s = &Step{Name: ClaimName(c.Child), Kind: StepValue, State: StepDone}
 	}
@@ -293,6 +293,6 @@ func (t *Tasks) discardEffect(c *DiscardEffect) shard.Outcome {
 }
 
 func (t *Tasks) hasChildren(e *entry) (has bool) {
-	t.eachStep(e, func(s *Step) { has = has || s.hasChild() })
+	t.stepRows.each(e, func(s *Step) { has = has || s.hasChild() })
 	return has
 }

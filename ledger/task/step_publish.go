@@ -35,8 +35,8 @@ func (t *Tasks) Values(id shard.TaskID) (Published, StepPage, error) {
 	return Published{s.Value, uint64(s.Seq)}, page, err
 }
 
-func (t *Tasks) readKeyValues(hash KeyHash) (Published, error) {
-	b, err := t.readRow(keyedRow(prefixKeyValues, hash))
+func (kr *keyedRows) values(hash KeyHash) (Published, error) {
+	b, err := kr.store.get(keyedRow(prefixKeyValues, hash))
 	if b == nil || err != nil {
 		return Published{}, err
 	}
@@ -80,14 +80,14 @@ func (t *Tasks) publishValues(i uint32, e *entry, steps []NewStep, found []*Step
 	if len(updates) == 0 {
 		return shard.Outcome{}
 	}
-	s := t.stepNamed(e, publishedName)
+	s := t.stepRows.named(e, publishedName)
 	if s == nil {
 		s = &Step{Name: publishedName, Kind: StepValue, State: StepDone}
 	}
 	ofTask := mergeValues(s.Value, updates)
 	var ofKey Published
 	if e.openRun() {
-		old := mustRead(t.readKeyValues(e.steps.run.hash))
+		old := mustRead(t.keyedRows.values(e.steps.run.hash))
 		ofKey = Published{mergeValues(old.JSON, updates), max(old.Version+1, t.index)} // also above those of a deleted key
 	}
 	if size := max(len(ofTask), len(ofKey.JSON)); size > MaxPublishedBytes {
@@ -100,7 +100,7 @@ func (t *Tasks) publishValues(i uint32, e *entry, steps []NewStep, found []*Step
 	if e.openRun() {
 		k := t.keyOf(e)
 		k.valueBytes = int64(len(ofKey.JSON))
-		t.setKeyedRow(keyedRow(prefixKeyValues, k.hash), wire.AppendBytes(wire.AppendUint(nil, ofKey.Version), ofKey.JSON))
+		t.keyedRows.put(keyedRow(prefixKeyValues, k.hash), wire.AppendBytes(wire.AppendUint(nil, ofKey.Version), ofKey.JSON))
 		t.publishKey(k)
 	}
 	return shard.Outcome{}

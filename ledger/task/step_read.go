@@ -87,7 +87,7 @@ func (t *Tasks) Steps(q StepQuery) (p StepPage, err error) {
 			if s.Kind == StepUndo { // its value is a command
 				s.Value, s.stored = nil, stepPayload{}
 			}
-			t.attachStep(e.id, s)
+			t.stepRows.attach(e.id, s)
 			p.Steps, size = append(p.Steps, *s), size+int(s.size())
 		}
 	}
@@ -95,18 +95,18 @@ func (t *Tasks) Steps(q StepQuery) (p StepPage, err error) {
 	case e.steps == nil:
 	case len(q.Names) > 0:
 		for k := 0; k < len(q.Names) && err == nil; k++ {
-			add(t.stepByIndex(e, indexName, q.Names[k]))
+			add(t.stepRows.byIndex(e, indexName, q.Names[k]))
 		}
 	case q.Awaited:
 		for k := 0; k < len(e.steps.open) && len(p.Steps) < stepPageReads && err == nil; k++ {
 			if o := &e.steps.open[k]; o.awaited {
-				add(t.stepAt(e, o.seq))
+				add(t.stepRows.at(e, o.seq))
 			}
 		}
 	default:
 		after, reads := max(q.After, p.base), uint32(cmp.Or(t.low.stepPageReads, stepPageReads))
 		for p.Next = after; p.Next < p.Seq && p.Next-after < reads && size < stepPageBytes && err == nil; p.Next++ {
-			s, failure := t.stepAt(e, p.Next+1)
+			s, failure := t.stepRows.at(e, p.Next+1)
 			if s == nil || q.Children && s.hasChild() || !q.Children && !s.hidden() {
 				add(s, failure)
 			} else if !q.Children && s.recordsRequests() {
@@ -125,13 +125,13 @@ type stepSource struct {
 	inMemory map[slot][]byte // the payloads that the checkpoint may not have yet
 }
 
-func (t *Tasks) attachStep(id shard.TaskID, s *Step) {
+func (sr *stepRows) attach(id shard.TaskID, s *Step) {
 	if s.stored.ref.size == 0 && len(s.parts) == 0 {
 		return
 	}
-	s.source = &stepSource{cold: t.cold, task: id, inMemory: map[slot][]byte{}}
+	s.source = &stepSource{cold: sr.store.cold, task: id, inMemory: map[slot][]byte{}}
 	for _, p := range append(s.parts[:len(s.parts):len(s.parts)], s.stored) {
-		if b := t.payloads.inMemory(id, p.slot, &p.ref); b != nil {
+		if b := sr.store.payloads.inMemory(id, p.slot, &p.ref); b != nil {
 			s.source.inMemory[p.slot] = b
 		}
 	}
@@ -185,7 +185,7 @@ func (t *Tasks) Questions(fleet string, after shard.TaskID, afterSeq uint32) (li
 				continue
 			}
 			var s *Step
-			if s, err = t.stepAt(e, o.seq); err != nil {
+			if s, err = t.stepRows.at(e, o.seq); err != nil {
 				return true
 			}
 			list, next, nextSeq = append(list, Question{e.id, e.class.fleet, e.class.action, e.class.target, *s}), e.id, o.seq
@@ -242,7 +242,7 @@ func (t *Tasks) AwaitedCalls(id shard.TaskID) (calls []AwaitedCall, err error) {
 		if !o.awaited {
 			continue
 		}
-		s, err := t.stepAt(e, o.seq)
+		s, err := t.stepRows.at(e, o.seq)
 		if s == nil || err != nil {
 			return nil, wrapCold(t.shard, err)
 		}

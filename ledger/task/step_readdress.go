@@ -19,7 +19,7 @@ func (t *Tasks) readdress(c *Readdress) shard.Outcome {
 	if e == nil {
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	}
-	s := t.stepNamed(e, c.Name)
+	s := t.stepRows.named(e, c.Name)
 	switch {
 	case c.To == "" || len(c.To) > wire.MaxNameBytes:
 		return e.rejectStep(shard.Invalid, "the addressee must have 1 to %d bytes", wire.MaxNameBytes)

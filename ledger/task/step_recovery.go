@@ -198,7 +198,7 @@ func (t *Tasks) planUncaught(e *entry, renewsTries bool) *rewind {
 	if len(e.uncaught()) == 0 && !strings.Contains(e.err, "step") { // as in mismatchCode, or a quoted error of a step
 		return nil
 	}
-	all := mustRead(t.allSteps(e))
+	all := mustRead(t.stepRows.all(e))
 	w := newRewind(slices.DeleteFunc(slices.Clone(all), (*Step).hidden), e, rewindUncaught)
 	w.cause = e.err
 	w.renewsTries = renewsTries

@@ -52,7 +52,7 @@ func (t *Tasks) recordRequests(c *RecordRequests) shard.Outcome {
 	value := wire.AppendStrings(nil, c.Requests)
 	sum := sha256.Sum256(value)
 	s := &Step{Name: fmt.Sprintf("%s%x", requestsPrefix, sum[:16]), Kind: StepValue, State: StepDone, Value: value, OpenMillis: t.now}
-	if t.stepNamed(e, s.Name) != nil || e.steps.summary().Bytes >= maxBytesForRecords {
+	if t.stepRows.named(e, s.Name) != nil || e.steps.summary().Bytes >= maxBytesForRecords {
 		return e.outcome(shard.OK, true)
 	}
 	t.publishStep(i, e, s)
@@ -73,7 +73,7 @@ func (s *Step) requests() []string { return wire.ReadStrings(new(wire.NewReader(
 
 // forgetRequests deletes the records after a change.
 func (t *Tasks) forgetRequests(e *entry, after uint32) {
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		if s.recordsRequests() && s.Seq > after {
 			t.deleteStep(e, s)
 		}

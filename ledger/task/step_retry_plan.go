@@ -42,7 +42,7 @@ func (t *Tasks) RetryPlan(id shard.TaskID) (p RetryPlan, err error) {
 	if e == nil || err != nil {
 		return p, wrapCold(t.shard, err)
 	}
-	all, err := t.allSteps(e)
+	all, err := t.stepRows.all(e)
 	if err != nil {
 		return p, wrapCold(t.shard, err)
 	}
@@ -227,7 +227,7 @@ func reachedChildren(steps []*Step) map[shard.TaskID]bool {
 // forgetEarlierRetry clears the marks of an earlier retry that the run has acted on, and those of a rollback.
 func (t *Tasks) forgetEarlierRetry(i uint32, e *entry, w *rewind) {
 	reached := reachedChildren(w.steps)
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		if s.hidden() && (s.Resume || s.Restart) && reached[s.Child] {
 			s.Resume, s.Restart = false, false
 			t.writeStep(i, e, s)

@@ -48,10 +48,10 @@ type rewind struct {
 	passed   *Step          // the failure before the first of later
 }
 
-// allSteps returns a task's steps by Seq, including the hidden ones.
-func (t *Tasks) allSteps(e *entry) (steps []*Step, err error) {
+// all returns a task's steps by Seq, including the hidden ones.
+func (sr *stepRows) all(e *entry) (steps []*Step, err error) {
 	for seq, last := e.steps.past().base, e.steps.summary().Seq; seq < last; seq++ {
-		s, err := t.stepAt(e, seq+1)
+		s, err := sr.at(e, seq+1)
 		if err != nil {
 			return nil, err
 		}
@@ -62,8 +62,8 @@ func (t *Tasks) allSteps(e *entry) (steps []*Step, err error) {
 	return steps, nil
 }
 
-func (t *Tasks) visibleSteps(e *entry) ([]*Step, error) {
-	steps, err := t.allSteps(e)
+func (sr *stepRows) visible(e *entry) ([]*Step, error) {
+	steps, err := sr.all(e)
 	return slices.DeleteFunc(steps, (*Step).hidden), err
 }
 
@@ -106,7 +106,7 @@ func (s *Step) isWork() bool {
 
 // planRewind drops the steps that the run reached at change from or later, unless it is 0, and the failures that ended the task.
 func (t *Tasks) planRewind(e *entry, from uint32) *rewind {
-	steps := mustRead(t.visibleSteps(e))
+	steps := mustRead(t.stepRows.visible(e))
 	if t.journal.Rules >= shard.Format5 && e.guarantee != shard.ExactlyOnce {
 		return planRetry(steps, e, from)
 	}
@@ -303,7 +303,7 @@ func (t *Tasks) rewindChild(i uint32, e *entry, s *Step) {
 	t.releaseChild(e, s)
 	mayRestart := e.keyed() && e.steps.run.OnNewState == RestartOnNewState // its guard must know the earlier children
 	isNeeded := s.Resume || mayRestart
-	if !s.Effect && (s.Child.IsZero() || !isNeeded && t.isLeaf(s.Child) && !s.Unreached && t.stepNamed(e, ClaimName(s.Child)) == nil) {
+	if !s.Effect && (s.Child.IsZero() || !isNeeded && t.isLeaf(s.Child) && !s.Unreached && t.stepRows.named(e, ClaimName(s.Child)) == nil) {
 		t.deleteStep(e, s)
 		return
 	}
@@ -327,7 +327,7 @@ func (t *Tasks) isLeaf(id shard.TaskID) bool {
 
 // reopenEffect asks for the outcome of a failed effect again, because it may have been retried since.
 func (t *Tasks) reopenEffect(i uint32, e *entry, s *Step) {
-	t.clearStep(e, s, t.payloads.noteEvicted)
+	t.clearStep(e, s, t.store.payloads.noteEvicted)
 	s.Code, s.By, s.First = "", "", e.steps.seq+1 // a late report of the earlier failure must not match
 	s.Outage, s.Retryable = false, false
 	t.openStep(i, e, s, dueBasis{})
@@ -336,11 +336,11 @@ func (t *Tasks) reopenEffect(i uint32, e *entry, s *Step) {
 
 // firstChangeOf returns the order of a step, or of the first item of a map with that name. It is 0 if there is none.
 func (t *Tasks) firstChangeOf(e *entry, name string) (first uint32) {
-	if s := t.stepNamed(e, name); s != nil && !s.hidden() {
+	if s := t.stepRows.named(e, name); s != nil && !s.hidden() {
 		return s.order()
 	}
 	if t.journal.Rules >= shard.Format4 {
-		t.eachStep(e, func(s *Step) {
+		t.stepRows.each(e, func(s *Step) {
 			if strings.HasPrefix(s.Name, name+"/") && (first == 0 || s.order() < first) {
 				first = s.order()
 			}
@@ -379,7 +379,7 @@ func (t *Tasks) retryStepsFormat3(i uint32, e *entry, from uint32) {
 	if from > 0 {
 		e.steps.rewinds++
 	}
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		switch effect := s.Effect && (s.State == StepOpen || !s.Child.IsZero()); {
 		case s.Kind == StepSignal && s.State == StepDone, effect && s.State != StepFailed:
 		case effect:

@@ -64,9 +64,9 @@ func (t *Tasks) replacesUndo(e *entry, saved *Step, n *NewStep) bool {
 	if saved.Unreached || function == "" {
 		return saved.Unreached
 	}
-	before := mustRead(t.stepAt(e, saved.First-1))
+	before := mustRead(t.stepRows.at(e, saved.First-1))
 	followsChild := before != nil && before.Kind == StepChild && parentName(before.Name) == function
-	return !followsChild && t.stepNamed(e, undoneName(saved.Name)) == nil
+	return !followsChild && t.stepRows.named(e, undoneName(saved.Name)) == nil
 }
 
 // divertToUndo returns the state that a task takes in place of a final one.
@@ -173,7 +173,7 @@ func (t *Tasks) hasAttachedChild(e *entry) bool {
 		if o.kind != StepChild {
 			return false
 		}
-		s := mustRead(t.stepAt(e, o.seq))
+		s := mustRead(t.stepRows.at(e, o.seq))
 		return s != nil && !s.Detached
 	})
 }
@@ -181,7 +181,7 @@ func (t *Tasks) hasAttachedChild(e *entry) bool {
 // startUndoItem starts the first item of the queue, or starts it again.
 func (t *Tasks) startUndoItem(i uint32, e *entry) {
 	item := e.steps.recovery.undo.first()
-	s := mustRead(t.stepAt(e, item.seq))
+	s := mustRead(t.stepRows.at(e, item.seq))
 	if s == nil {
 		t.haltUndo(i, e, cause.RollbackFailed, "an undo step was lost")
 		return
@@ -196,7 +196,7 @@ func (t *Tasks) startUndoItem(i uint32, e *entry) {
 		t.sendUndoChild(t.awaitedUndoChild(e))
 		return
 	}
-	c := decodeUndo(t.stepValue(e, s))
+	c := decodeUndo(t.stepRows.value(e, s))
 	if c == nil {
 		t.haltUndo(i, e, cause.RollbackFailed, "the task of step "+OriginalName(s.Name)+" is damaged")
 		return
@@ -244,10 +244,10 @@ func (t *Tasks) haltUndo(i uint32, e *entry, code cause.Code, reason string) {
 	t.move(i, e, shard.StateFailed, false)
 }
 
-// stepValue returns a step's value, or nil if it is damaged.
-func (t *Tasks) stepValue(e *entry, s *Step) []byte {
+// value returns a step's value, or nil if it is damaged.
+func (sr *stepRows) value(e *entry, s *Step) []byte {
 	loaded := *s
-	t.attachStep(e.id, &loaded)
+	sr.attach(e.id, &loaded)
 	err := loaded.Load()
 	if errors.Is(err, ErrPayloadGone) {
 		return nil
@@ -280,8 +280,8 @@ func (t *Tasks) undoContext(e *entry, s *Step, target uint32) []byte {
 	b := rawjson.AppendQuoted([]byte(`{"rollback":`), e.id.String())
 	b = rawjson.AppendQuoted(append(b, `,"step":`...), undoneName(OriginalName(s.Name)))
 	b = rawjson.AppendQuoted(append(b, `,"idempotency_key":`...), key)
-	if done := mustRead(t.stepAt(e, target)); done != nil && done.ValueBytes() <= maxEchoBytes {
-		if value := t.stepValue(e, done); len(value) > 0 {
+	if done := mustRead(t.stepRows.at(e, target)); done != nil && done.ValueBytes() <= maxEchoBytes {
+		if value := t.stepRows.value(e, done); len(value) > 0 {
 			b = append(append(b, `,"result":`...), value...)
 		}
 	}

@@ -123,7 +123,7 @@ func (t *Tasks) awaitedUndoChild(e *entry) *UndoChild {
 	if !e.undoing() || !u.busy {
 		return nil
 	}
-	s := mustRead(t.stepAt(e, u.first().seq))
+	s := mustRead(t.stepRows.at(e, u.first().seq))
 	if s == nil || s.Kind != StepChild {
 		return nil
 	}
@@ -163,7 +163,7 @@ const childShared = "shared"
 // reconcileUndo tells a shard which of its effects were undone, and repeats the action that a rollback waits for.
 func (t *Tasks) reconcileUndo(e *entry, g *gap) {
 	if !g.own && e.everUndone() {
-		t.eachStep(e, func(s *Step) {
+		t.stepRows.each(e, func(s *Step) {
 			if s.Effect && s.Undone && s.childRound != givenUpRound && g.affects(s.Child) {
 				t.outbox.send(g.Shard, &UndoChild{Parent: e.id, Child: s.Child, Whole: true})
 			}

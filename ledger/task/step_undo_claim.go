@@ -287,17 +287,17 @@ func (t *Tasks) beginClaims(e *entry) {
 	var targets []claimTarget
 	var calls []*Step
 	for r.undo.first().target == childClaim {
-		if s := mustRead(t.stepAt(e, r.undo.first().seq)); s != nil {
+		if s := mustRead(t.stepRows.at(e, r.undo.first().seq)); s != nil {
 			targets = append(targets, e.targetOf(s))
 			calls = append(calls, s)
 		}
 		r.undo.pop()
 	}
-	s := mustRead(t.stepAt(e, r.undo.first().seq))
+	s := mustRead(t.stepRows.at(e, r.undo.first().seq))
 	r.sharing.claims = undoClaims{active: true, whole: s == nil || s.Kind == StepUndo}
 	r.sharing.claims.add(targets)
 	if s != nil && s.Kind == StepUndo {
-		r.sharing.claims.covers = coverageOf(s, mustRead(t.stepAt(e, r.undo.first().target)), calls)
+		r.sharing.claims.covers = coverageOf(s, mustRead(t.stepRows.at(e, r.undo.first().target)), calls)
 	}
 }
 
@@ -312,7 +312,7 @@ func (t *Tasks) awaitedClaim(e *entry) *UndoClaim {
 	c := &UndoClaim{Stage: claimRequest, Workflow: e.id, Round: r.Rollbacks, Item: r.undo.first().seq,
 		Caller: x.caller, CallerSeq: x.callerSeq, Child: x.child, Whole: u.whole, Open: x.open, Rival: u.rival, Covers: u.covers}
 	c.Shards = u.shards | shardBit(x.caller.Shard())
-	if s := mustRead(t.stepAt(e, c.Item)); s != nil && !u.whole {
+	if s := mustRead(t.stepRows.at(e, c.Item)); s != nil && !u.whole {
 		c.ChildRound = s.childRound
 	}
 	return c
@@ -408,7 +408,7 @@ func (s *Step) UndoOutcome() (sharedWith string, blocked bool) {
 
 // passOver ends the duty of the first item of the queue without undoing anything, and returns the name of its call.
 func (t *Tasks) passOver(i uint32, e *entry, code string) string {
-	s := mustRead(t.stepAt(e, e.steps.recovery.undo.first().seq))
+	s := mustRead(t.stepRows.at(e, e.steps.recovery.undo.first().seq))
 	if s == nil {
 		return ""
 	}

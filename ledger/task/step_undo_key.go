@@ -86,11 +86,11 @@ func coverageLabel(coverage uint64) string { return fmt.Sprintf(" %x=", coverage
 // a duplicate asks for each child, so the first request of a rollback stores every result.
 func (t *Tasks) undoKeysOfChild(e *entry, child shard.TaskID) string {
 	round := fmt.Sprint(e.recovery().Rollbacks, " ")
-	row := mustRead(t.readRow(undoKeyRow(e, child)))
+	row := mustRead(t.store.get(undoKeyRow(e, child)))
 	if keys, current := strings.CutPrefix(string(row), round); current {
 		return keys
 	}
-	steps := mustRead(t.allSteps(e))
+	steps := mustRead(t.stepRows.all(e))
 	slices.SortStableFunc(steps, compareOrder)
 	b := bindUndos(steps, false)
 	keys := map[shard.TaskID]string{}
@@ -108,7 +108,7 @@ func (t *Tasks) undoKeysOfChild(e *entry, child shard.TaskID) string {
 	}
 	for _, s := range steps {
 		if s.Kind == StepChild && s.State == StepDone {
-			t.payloads.set(undoKeyRow(e, s.Child), []byte(round+keys[s.Child]))
+			t.store.put(undoKeyRow(e, s.Child), []byte(round+keys[s.Child]))
 		}
 	}
 	return keys[child]
@@ -120,7 +120,7 @@ func (t *Tasks) forgetChild(e *entry, child shard.TaskID) {
 	if r := e.recovery(); r.UndoCause == 0 && r.Rollbacks == 0 {
 		return
 	}
-	if row := undoKeyRow(e, child); mustRead(t.readRow(row)) != nil {
-		t.payloads.set(row, nil)
+	if row := undoKeyRow(e, child); mustRead(t.store.get(row)) != nil {
+		t.store.put(row, nil)
 	}
 }

@@ -239,7 +239,7 @@ func (t *Tasks) planUndo(i uint32, e *entry) {
 	r := e.steps.recovery
 	var steps []*Step
 	r.Undos = 0 // counted again, because damage may have deleted a step
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		steps = append(steps, s)
 		if s.pendingUndo() {
 			r.Undos++

@@ -28,7 +28,7 @@ func (t *Tasks) BeginFreeze() (meta []byte) {
 	t.freezeExtras()
 	t.stubRows.freeze(&t.rows)
 	t.countResidentRows()
-	t.payloads.freeze()
+	t.store.payloads.freeze()
 	t.notes.cold = t.notes.last > 0
 	if len(t.frozen) == 0 {
 		t.frozen, t.dirty = t.dirty, t.frozen
@@ -75,7 +75,7 @@ func (t *Tasks) FreezeInto(room *Room, n int) (puts []shard.KV, deletes [][]byte
 	t.encoded = to
 	puts, deletes = t.rows.puts, t.rows.deletes
 	room.puts, t.rows = puts, rows{}
-	puts, deletes = t.payloads.appendRows(puts, deletes)
+	puts, deletes = t.store.payloads.appendRows(puts, deletes)
 	return puts, deletes, to < len(t.frozen)
 }
 
@@ -172,7 +172,7 @@ func (t *Tasks) ThawSome(n int) (more bool) {
 	}
 	t.frozen, t.encoded, t.thawed = t.frozen[:0], 0, 0
 	t.thawTombstones()
-	t.payloads.thaw()
+	t.store.payloads.thaw()
 	return t.buildStubRows() || t.renewFilters()
 }
 

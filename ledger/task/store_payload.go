@@ -166,7 +166,7 @@ func (p *payloadStore) noteEvicted(owner shard.TaskID, s slot, ref *payloadRef) 
 // Reclaimable returns the key range of the evicted payloads, if they are worth compacting once the checkpoint
 // that was just begun is written. It returns each range once, and requires exclusive access.
 func (t *Tasks) Reclaimable() []shard.KeyRange {
-	p := &t.payloads
+	p := &t.store.payloads
 	if p.evictedBytes < cmp.Or(t.low.reclaimBytes, reclaimBytes) {
 		return nil
 	}
@@ -182,8 +182,8 @@ func (p *payloadStore) notePurged(first, last []byte) {
 // Purgeable returns the key ranges whose older versions may hold erased text, once the checkpoint that was
 // just begun is written. It returns each range once, and requires exclusive access.
 func (t *Tasks) Purgeable() []shard.KeyRange {
-	ranges := t.payloads.purged
-	t.payloads.purged = nil
+	ranges := t.store.payloads.purged
+	t.store.payloads.purged = nil
 	return ranges
 }
 
@@ -257,7 +257,7 @@ func (p *payloadStore) thaw() {
 
 // UnwrittenPayloadBytes returns the size of the payloads that stay in memory until a checkpoint has
 // written them. [Tasks.InMemory] does not include them.
-func (t *Tasks) UnwrittenPayloadBytes() int { return t.payloads.bytes }
+func (t *Tasks) UnwrittenPayloadBytes() int { return t.store.payloads.bytes }
 
 // StoredPayloadBytes is the size from which a task's input, context or result is kept in the payload
 // store instead of the task's row. It is part of format 3.
@@ -346,7 +346,7 @@ func (t *Tasks) storeField(e *entry, s slot, b []byte) []byte {
 	default:
 		return b
 	}
-	t.payloads.put(e.id, s, &ref, b)
+	t.store.payloads.put(e.id, s, &ref, b)
 	e.stored = e.stored.with(s, ref)
 	return nil
 }
@@ -354,7 +354,7 @@ func (t *Tasks) storeField(e *entry, s slot, b []byte) []byte {
 // dropField deletes a field's stored payload, if it has one.
 func (t *Tasks) dropField(e *entry, s slot) {
 	if ref := e.stored.ref(s); ref.size > 0 {
-		t.payloads.delete(e.id, s, &ref)
+		t.store.payloads.delete(e.id, s, &ref)
 		e.stored = e.stored.with(s, payloadRef{})
 	}
 }
@@ -440,7 +440,7 @@ func (t *Tasks) readField(e *entry, s slot, inline []byte) ([]byte, error) {
 	if ref.size == 0 {
 		return inline, nil
 	}
-	stored := t.payloads.inMemory(e.id, s, &ref)
+	stored := t.store.payloads.inMemory(e.id, s, &ref)
 	if stored == nil {
 		var err error
 		stored, err = ref.fetch(t.cold, e.id, s)
@@ -499,7 +499,7 @@ func (t *Tasks) attachFields(task *Task, f *storedFields, want Payloads) {
 		if f[s].size == 0 || want&(1<<s) == 0 {
 			continue
 		}
-		stored := t.payloads.inMemory(task.ID, s, &f[s])
+		stored := t.store.payloads.inMemory(task.ID, s, &f[s])
 		if stored != nil && !f[s].compressed {
 			*task.field(s) = stored
 			continue

@@ -125,7 +125,7 @@ func stepBytesKey(fleet string) (k payloadKey) {
 
 // StepBytes returns the size of the step values and files of a fleet's tasks, finished or not.
 func (t *Tasks) StepBytes(fleet string) (int64, error) {
-	b, err := t.readRow(stepBytesKey(fleet))
+	b, err := t.store.get(stepBytesKey(fleet))
 	if b == nil || err != nil {
 		return 0, wrapCold(t.shard, err)
 	}
@@ -145,5 +145,5 @@ func (t *Tasks) countStepBytes(e *entry, values, files int64) {
 	if total := mustRead(t.StepBytes(e.class.fleet)) + values + files; total != 0 {
 		row = wire.AppendInt(nil, total)
 	}
-	t.payloads.set(stepBytesKey(e.class.fleet), row)
+	t.store.put(stepBytesKey(e.class.fleet), row)
 }

@@ -177,7 +177,7 @@ func (t *Tasks) gateFailed(i uint32, e *entry, reason string, retryable bool) {
 	t.setError(e, cause.GateFailed, reason)
 	e.x.Checks = nil
 	rejection := &Rejection{Gate: e.x.Terms.Gate}
-	t.eachStep(e, func(s *Step) {
+	t.stepRows.each(e, func(s *Step) {
 		if s.hasAuthor() && s.Kind != StepChild && s.Kind != StepSleep {
 			rejection.StepAuthors = lists.Union(rejection.StepAuthors, s.By)
 		}

@@ -16,7 +16,7 @@ func (t *Tasks) CoveredChildren(id shard.TaskID) (children []shard.TaskID, err e
 	if e.ended == endErased && e.state != shard.StateRolledBack { // its undo steps cannot run
 		return nil, nil
 	}
-	steps, err := t.allSteps(e)
+	steps, err := t.stepRows.all(e)
 	if err != nil {
 		return nil, wrapCold(t.shard, err)
 	}
