@@ -1,7 +1,6 @@
 package task
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 
@@ -131,49 +130,6 @@ func (t *Tasks) expireKey(k *keyHead) {
 	t.recordKey(k, shard.Record{Verb: shard.VerbKeyDelete, Detail: "the lifetime of its state has ended"})
 }
 
-func (kr *keyedRows) setExpiry(k *keyHead, millis int64) {
-	if k.expires != 0 {
-		kr.put(keyDueRow(k.expires, k.hash), nil)
-	}
-	k.expires = millis
-	if millis != 0 {
-		kr.put(keyDueRow(millis, k.hash), []byte{1})
-	}
-}
-
-func (kr *keyedRows) state(k *keyHead) []byte {
-	if k.stateBytes == 0 {
-		return nil
-	}
-	return mustRead(kr.store.get(keyedRow(prefixKeyState, k.hash)))
-}
-
-// setState replaces the state. A null or empty one deletes it.
-func (kr *keyedRows) setState(k *keyHead, state []byte) {
-	if string(bytes.TrimSpace(state)) == "null" {
-		state = nil
-	}
-	if k.stateBytes > 0 || len(state) > 0 {
-		kr.put(keyedRow(prefixKeyState, k.hash), wire.Clone(state))
-	}
-	k.stateBytes = int64(len(state))
-	k.classes = nil
-	k.salt = [16]byte{}
-}
-
-// clear deletes the data of an idle key. Its receipts still deduplicate.
-func (kr *keyedRows) clear(k *keyHead) {
-	kr.store.payloads.freedBytes += k.storedBytes()
-	kr.setState(k, nil)
-	kr.setExpiry(k, 0)
-	if k.valueBytes > 0 {
-		kr.put(keyedRow(prefixKeyValues, k.hash), nil)
-	}
-	k.valueBytes = 0
-	k.Key = ""
-	k.last = shard.TaskID{}
-}
-
 func (t *Tasks) keyDelete(c *KeyDelete, reason string) shard.Outcome {
 	if c.Key == "" || len(c.By) > wire.MaxNameBytes {
 		return invalid("the key is missing, or the caller name is too long")
@@ -204,14 +160,6 @@ func (t *Tasks) keyDelete(c *KeyDelete, reason string) shard.Outcome {
 }
 
 func (k *keyHead) busy() bool { return !k.open.IsZero() || len(k.mailbox)+len(k.queued) > 0 }
-
-// purge asks for the older versions of a key's rows to be removed from the disk.
-func (kr *keyedRows) purge(hash KeyHash) {
-	for _, prefix := range []byte{prefixKeyHead, prefixKeyMessage, prefixKeyReceipt, prefixKeyState, prefixKeyValues} {
-		first, last := keyedRow(prefix, hash), lastKeyedRow(prefix, hash)
-		kr.store.payloads.notePurged(first[:], last[:])
-	}
-}
 
 func (t *Tasks) keysDue(c *KeysDue) shard.Outcome {
 	if len(c.Keys) > keyPageRows {

@@ -13,16 +13,6 @@ import (
 // skippedTimeRow holds that difference. It is never due.
 var skippedTimeRow = keyDueRow(math.MaxInt64, KeyHash{})
 
-func (kr *keyedRows) skippedMillis() (int64, error) {
-	b, err := kr.store.get(skippedTimeRow)
-	if b == nil || err != nil {
-		return 0, err
-	}
-	r := wire.NewReader(b)
-	millis := r.Int()
-	return millis, r.End()
-}
-
 // postponeKeys keeps the remaining lifetime of every state across a clock step.
 func (t *Tasks) postponeKeys(step shard.SkippedTime) {
 	if t.journal.Rules >= shard.Format5 {

@@ -191,33 +191,6 @@ func (t *Tasks) settleMessages(e *entry) {
 	}
 }
 
-// runReceipt returns the row key at a place of a run's ring, or zero, and whether the run still owns that message.
-func (kr *keyedRows) runReceipt(run shard.TaskID, place uint64) (row payloadKey, owned bool) {
-	copied := copy(row[:], mustRead(kr.store.get(runReceiptRow(run, place))))
-	return row, copied > 0 && kr.ownsReceipt(run, row)
-}
-
-func (kr *keyedRows) ownsReceipt(run shard.TaskID, row payloadKey) bool {
-	receipt := mustRead(kr.receipt(row))
-	return receipt != nil && receipt.owner == run
-}
-
-// eachReceipt calls fn for the used places of a run's ring. It needs only the ID, because a pruned run keeps its receipts.
-func (kr *keyedRows) eachReceipt(run shard.TaskID, fn func(place uint64, row payloadKey, owned bool)) {
-	for place := uint64(0); place < runReceipts && kr.journal.Rules >= shard.Format5; place++ {
-		row, owned := kr.runReceipt(run, place)
-		if row == (payloadKey{}) {
-			return
-		}
-		fn(place, row, owned)
-	}
-}
-
-func (kr *keyedRows) deleteReceipt(k *keyHead, row payloadKey) {
-	kr.put(row, nil)
-	k.receipts--
-}
-
 // evictReceipts frees the idempotency keys of a run's messages.
 func (t *Tasks) evictReceipts(run shard.TaskID) {
 	var k *keyHead

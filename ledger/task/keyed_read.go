@@ -1,12 +1,10 @@
 package task
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"slices"
 
-	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -225,34 +223,4 @@ func (t *Tasks) KeyChanges() []KeyHash {
 		return nil
 	}
 	return t.keyChanges
-}
-
-// between returns the first rows strictly between two keys, including those that the checkpoint lacks.
-func (rs *rowStore) between(after, before payloadKey) (rows []payloadRow, more bool, err error) {
-	err = rs.cold.Scan(append(after[:], 0), before[:], func(key, value []byte) bool {
-		if len(key) != payloadKeySize {
-			return true
-		}
-		if _, changed := rs.payloads.lookup(payloadKey(key)); !changed {
-			rows = append(rows, payloadRow{payloadKey(key), wire.Clone(value)})
-		}
-		return len(rows) <= keyPageRows
-	})
-	if err != nil {
-		return nil, false, err
-	}
-	for _, batch := range append(slices.Clip(rs.payloads.frozen), rs.payloads.open) {
-		for i := range batch.rows {
-			key := &batch.rows[i].key
-			if key[0] != after[0] || bytes.Compare(key[:], after[:]) <= 0 || bytes.Compare(key[:], before[:]) >= 0 {
-				continue
-			}
-			if latest, _ := rs.payloads.lookup(*key); latest != nil {
-				rows = append(rows, payloadRow{*key, latest})
-			}
-		}
-	}
-	slices.SortFunc(rows, func(a, b payloadRow) int { return bytes.Compare(a.key[:], b.key[:]) })
-	rows = slices.CompactFunc(rows, func(a, b payloadRow) bool { return a.key == b.key })
-	return rows[:min(len(rows), keyPageRows)], len(rows) > keyPageRows, nil
 }

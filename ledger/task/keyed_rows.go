@@ -294,3 +294,99 @@ func (kr *keyedRows) receipt(row payloadKey) (*keyReceipt, error) {
 	}
 	return decodeReceipt(b)
 }
+
+// runReceipt returns the row key at a place of a run's ring, or zero, and whether the run still owns that message.
+func (kr *keyedRows) runReceipt(run shard.TaskID, place uint64) (row payloadKey, owned bool) {
+	copied := copy(row[:], mustRead(kr.store.get(runReceiptRow(run, place))))
+	return row, copied > 0 && kr.ownsReceipt(run, row)
+}
+
+func (kr *keyedRows) ownsReceipt(run shard.TaskID, row payloadKey) bool {
+	receipt := mustRead(kr.receipt(row))
+	return receipt != nil && receipt.owner == run
+}
+
+// eachReceipt calls fn for the used places of a run's ring. It needs only the ID, because a pruned run keeps its receipts.
+func (kr *keyedRows) eachReceipt(run shard.TaskID, fn func(place uint64, row payloadKey, owned bool)) {
+	for place := uint64(0); place < runReceipts && kr.journal.Rules >= shard.Format5; place++ {
+		row, owned := kr.runReceipt(run, place)
+		if row == (payloadKey{}) {
+			return
+		}
+		fn(place, row, owned)
+	}
+}
+
+func (kr *keyedRows) deleteReceipt(k *keyHead, row payloadKey) {
+	kr.put(row, nil)
+	k.receipts--
+}
+
+func (kr *keyedRows) state(k *keyHead) []byte {
+	if k.stateBytes == 0 {
+		return nil
+	}
+	return mustRead(kr.store.get(keyedRow(prefixKeyState, k.hash)))
+}
+
+// setState replaces the state. A null or empty one deletes it.
+func (kr *keyedRows) setState(k *keyHead, state []byte) {
+	if string(bytes.TrimSpace(state)) == "null" {
+		state = nil
+	}
+	if k.stateBytes > 0 || len(state) > 0 {
+		kr.put(keyedRow(prefixKeyState, k.hash), wire.Clone(state))
+	}
+	k.stateBytes = int64(len(state))
+	k.classes = nil
+	k.salt = [16]byte{}
+}
+
+func (kr *keyedRows) setExpiry(k *keyHead, millis int64) {
+	if k.expires != 0 {
+		kr.put(keyDueRow(k.expires, k.hash), nil)
+	}
+	k.expires = millis
+	if millis != 0 {
+		kr.put(keyDueRow(millis, k.hash), []byte{1})
+	}
+}
+
+func (kr *keyedRows) values(hash KeyHash) (Published, error) {
+	b, err := kr.store.get(keyedRow(prefixKeyValues, hash))
+	if b == nil || err != nil {
+		return Published{}, err
+	}
+	return decodePublished(b)
+}
+
+func (kr *keyedRows) skippedMillis() (int64, error) {
+	b, err := kr.store.get(skippedTimeRow)
+	if b == nil || err != nil {
+		return 0, err
+	}
+	r := wire.NewReader(b)
+	millis := r.Int()
+	return millis, r.End()
+}
+
+// clear deletes the data of an idle key. Its receipts still deduplicate.
+func (kr *keyedRows) clear(k *keyHead) {
+	kr.store.payloads.freedBytes += k.storedBytes()
+	kr.setState(k, nil)
+	kr.setExpiry(k, 0)
+	if k.valueBytes > 0 {
+		kr.put(keyedRow(prefixKeyValues, k.hash), nil)
+	}
+	k.valueBytes = 0
+	k.Key = ""
+	k.last = shard.TaskID{}
+}
+
+// purge asks for the older versions of a key's rows to be removed from the disk.
+func (kr *keyedRows) purge(hash KeyHash) {
+	for _, prefix := range []byte{prefixKeyHead, prefixKeyMessage, prefixKeyReceipt, prefixKeyState, prefixKeyValues} {
+		first, last := keyedRow(prefix, hash), lastKeyedRow(prefix, hash)
+		kr.store.payloads.notePurged(first[:], last[:])
+	}
+}

@@ -2,8 +2,6 @@ package task
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
 	"slices"
 
@@ -286,29 +284,6 @@ func decodeStep(seq uint32, b []byte) (*Step, error) {
 	return s, nil
 }
 
-// Steps have rows of their own, so that a change costs the same however many steps the task has, and a
-// waiting task keeps only its open steps in memory. The rows are written through the payload store's
-// batches, whose keys have a fixed size.
-//
-//	'A' task ID, Step.Seq u32, 8 zeros  a step; see Step.appendRow
-//	'B' task ID, 12 bytes of a hash     an index entry: one number
-//	'C' 28 zeros                        when the latest loss of history ended, then each Loss
-//	'F' 28 bytes of a hash              the bytes that a fleet's steps take; see prefixStepBytes
-const (
-	prefixStep      = 'A'
-	prefixStepIndex = 'B'
-	prefixRestored  = 'C'
-)
-
-// The kinds of index entries. The kind is hashed with the name.
-const (
-	indexName       = 'n' // a step's name → its Seq
-	indexSignalKey  = 'k' // a signal's name and idempotency key → the Seq of its step
-	indexSignals    = 's' // a signal's name → n, such that name#1 to name#n are finished
-	indexReadSignal = 'r' // like indexSignalKey, for a deleted step → an odd checksum of its value
-	indexSignalRing = 'R' // a place in the ring of rememberSignal → the key of an indexReadSignal entry
-)
-
 // stepSet summarizes a task's steps and lists the parents that wait for it. It is stored in the task's row.
 type stepSet struct {
 	seq       uint32 // highest Step.Seq assigned
@@ -559,95 +534,6 @@ func readStepSet(r *wire.Reader) *stepSet {
 	return x
 }
 
-func stepKey(id shard.TaskID, seq uint32) (k payloadKey) {
-	k[0] = prefixStep
-	copy(k[1:], id[:])
-	binary.BigEndian.PutUint32(k[17:], seq)
-	return k
-}
-
-func indexKey(id shard.TaskID, kind byte, name string) (k payloadKey) {
-	var buf [128]byte
-	h := sha256.Sum256(append(append(buf[:0], kind), name...))
-	k[0] = prefixStepIndex
-	copy(k[1:], id[:])
-	copy(k[17:], h[:])
-	return k
-}
-
-// get returns a row that was written through the payload store's batches, or nil.
-func (rs *rowStore) get(key payloadKey) ([]byte, error) {
-	if b, known := rs.payloads.lookup(key); known {
-		return b, nil
-	}
-	b, _, err := rs.cold.Get(slices.Clone(key[:]))
-	return b, err
-}
-
-// at returns the step whose latest change has the given number, or nil.
-func (sr *stepRows) at(e *entry, seq uint32) (*Step, error) {
-	b, err := sr.store.get(stepKey(e.id, seq))
-	if b == nil || err != nil {
-		return nil, err
-	}
-	s, err := decodeStep(seq, b)
-	if o := e.steps.findOpen(seq); o != nil && err == nil {
-		s.DueMillis, s.Awaited = o.due, o.awaited
-	}
-	return s, err
-}
-
-// readIndex returns the number in an index entry, or 0.
-func (sr *stepRows) readIndex(e *entry, kind byte, name string) (uint32, error) {
-	if !e.hasSteps() {
-		return 0, nil
-	}
-	key := indexKey(e.id, kind, name)
-	if f := &e.steps.filter; f[0]>>(key[17]%64)&1 == 0 || f[1]>>(key[18]%64)&1 == 0 {
-		return 0, nil
-	}
-	b, err := sr.store.get(key)
-	if b == nil || err != nil {
-		return 0, err
-	}
-	r := wire.NewReader(b)
-	n := r.Uint32()
-	return n, r.End()
-}
-
-// byIndex returns the step that an index entry refers to, or nil.
-func (sr *stepRows) byIndex(e *entry, kind byte, name string) (*Step, error) {
-	seq, err := sr.readIndex(e, kind, name)
-	if seq == 0 || err != nil {
-		return nil, err
-	}
-	s, err := sr.at(e, seq)
-	if s == nil && err == nil {
-		err = fmt.Errorf("the index refers to missing step %d: %w", seq, wire.ErrMalformed)
-	}
-	return s, err
-}
-
-// mustRead returns v. It panics if the read failed, because Apply cannot continue then.
-func mustRead[T any](v T, err error) T {
-	if err != nil {
-		panic(fmt.Sprintf("ledger: reading a row from the checkpoint: %v", err))
-	}
-	return v
-}
-
-// named returns a task's step for Apply, or nil.
-func (sr *stepRows) named(e *entry, name string) *Step {
-	return mustRead(sr.byIndex(e, indexName, name))
-}
-
-func (sr *stepRows) writeIndex(e *entry, kind byte, name string, n uint32) {
-	key := indexKey(e.id, kind, name)
-	e.steps.filter[0] |= 1 << (key[17] % 64)
-	e.steps.filter[1] |= 1 << (key[18] % 64)
-	sr.store.put(key, wire.AppendUint(nil, uint64(n)))
-}
-
 // writeStep stores a step under its current Seq. The task must be in memory.
 func (t *Tasks) writeStep(i uint32, e *entry, s *Step) {
 	t.row = s.appendRow(t.row[:0])
@@ -700,18 +586,6 @@ func (t *Tasks) StepChanges() []shard.TaskID {
 		return nil
 	}
 	return t.stepChanges
-}
-
-// each calls fn for the steps that a task has now, in the order of their Seq. fn may change or delete its step.
-func (sr *stepRows) each(e *entry, fn func(*Step)) {
-	if e.steps == nil {
-		return
-	}
-	for seq, last := e.steps.past().base, e.steps.seq; seq < last; seq++ {
-		if s := mustRead(sr.at(e, seq+1)); s != nil {
-			fn(s)
-		}
-	}
 }
 
 // clearStep removes the value, error, question and file content from s, and passes each stored payload to note.

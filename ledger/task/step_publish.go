@@ -35,14 +35,6 @@ func (t *Tasks) Values(id shard.TaskID) (Published, StepPage, error) {
 	return Published{s.Value, uint64(s.Seq)}, page, err
 }
 
-func (kr *keyedRows) values(hash KeyHash) (Published, error) {
-	b, err := kr.store.get(keyedRow(prefixKeyValues, hash))
-	if b == nil || err != nil {
-		return Published{}, err
-	}
-	return decodePublished(b)
-}
-
 func decodePublished(b []byte) (Published, error) {
 	r := wire.NewReader(b)
 	values := Published{Version: r.Uint(), JSON: r.View()}

@@ -125,18 +125,6 @@ type stepSource struct {
 	inMemory map[slot][]byte // the payloads that the checkpoint may not have yet
 }
 
-func (sr *stepRows) attach(id shard.TaskID, s *Step) {
-	if s.stored.ref.size == 0 && len(s.parts) == 0 {
-		return
-	}
-	s.source = &stepSource{cold: sr.store.cold, task: id, inMemory: map[slot][]byte{}}
-	for _, p := range append(s.parts[:len(s.parts):len(s.parts)], s.stored) {
-		if b := sr.store.payloads.inMemory(id, p.slot, &p.ref); b != nil {
-			s.source.inMemory[p.slot] = b
-		}
-	}
-}
-
 func (from *stepSource) read(p *stepPayload) ([]byte, error) {
 	if b := from.inMemory[p.slot]; b != nil {
 		return b, nil

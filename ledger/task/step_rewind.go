@@ -48,25 +48,6 @@ type rewind struct {
 	passed   *Step          // the failure before the first of later
 }
 
-// all returns a task's steps by Seq, including the hidden ones.
-func (sr *stepRows) all(e *entry) (steps []*Step, err error) {
-	for seq, last := e.steps.past().base, e.steps.summary().Seq; seq < last; seq++ {
-		s, err := sr.at(e, seq+1)
-		if err != nil {
-			return nil, err
-		}
-		if s != nil {
-			steps = append(steps, s)
-		}
-	}
-	return steps, nil
-}
-
-func (sr *stepRows) visible(e *entry) ([]*Step, error) {
-	steps, err := sr.all(e)
-	return slices.DeleteFunc(steps, (*Step).hidden), err
-}
-
 // newRewind returns a plan that drops nothing yet.
 func newRewind(steps []*Step, e *entry, rules rewindRules) *rewind {
 	w := &rewind{rules: rules, steps: steps, inner: map[string][]*Step{}, uncaught: map[string]bool{}, dropped: map[*Step]bool{}, resumed: map[*Step]bool{}}

@@ -2,7 +2,6 @@ package task
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -242,17 +241,6 @@ func (t *Tasks) haltUndo(i uint32, e *entry, code cause.Code, reason string) {
 	t.rec = shard.Record{Verb: shard.VerbRolledBack, Epoch: e.epoch, Detail: t.recordText("rollback_failed: " + reason)}
 	t.setStuck(e, true)
 	t.move(i, e, shard.StateFailed, false)
-}
-
-// value returns a step's value, or nil if it is damaged.
-func (sr *stepRows) value(e *entry, s *Step) []byte {
-	loaded := *s
-	sr.attach(e.id, &loaded)
-	err := loaded.Load()
-	if errors.Is(err, ErrPayloadGone) {
-		return nil
-	}
-	return mustRead(loaded.Value, err)
 }
 
 // decodeUndo returns the task in the value of an undo step, or nil if it cannot be an undo task.
