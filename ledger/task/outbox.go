@@ -292,6 +292,15 @@ func (o *outbox) eachPendingSpawn(fn func(*Letter, *Spawn)) {
 	}
 }
 
+// markSpawnsRestored sets [Spawn].Restored in the pending letters, because the lost history has probably delivered them.
+func (o *outbox) markSpawnsRestored() {
+	o.eachPendingSpawn(func(l *Letter, c *Spawn) {
+		c.Restored = true
+		l.Command = c.Append(nil)
+		o.touch(l.Seq)
+	})
+}
+
 // OutboxRange returns the Seq of the oldest unacknowledged message, or last+1, and the highest Seq assigned.
 func (t *Tasks) OutboxRange() (first, last uint64) {
 	if len(t.outbox.letters) == 0 {

@@ -308,7 +308,7 @@ func (t *Tasks) reconcileSagaRequest(e *entry, g *gap) {
 }
 
 // reconcileSlots repeats the requests and grants that another shard may have forgotten. That shard has
-// already discarded its own; see resetLimitsAfterRestore.
+// already discarded its own; see limitTable.resetAfterRestore.
 func (t *Tasks) reconcileSlots(g *gap) {
 	if g.own {
 		return

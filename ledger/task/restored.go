@@ -40,11 +40,7 @@ func (t *Tasks) restored(c *shard.ClusterRestored) shard.Outcome {
 		t.unfenceBeyond(c.Shards)
 	}
 	t.mail.raise(c.EpochFloor)
-	t.outbox.eachPendingSpawn(func(l *Letter, c *Spawn) { // the lost history has probably delivered it
-		c.Restored = true
-		l.Command = c.Append(nil)
-		t.outbox.touch(l.Seq)
-	})
+	t.outbox.markSpawnsRestored()
 	notice := Reconcile{t.shard, loss.FromMillis, loss.ToMillis}
 	for shard := uint32(1); shard < c.Shards; shard++ {
 		if shard != t.shard {
