@@ -159,22 +159,3 @@ type LimitHolders struct {
 	Shard uint32     // the sending shard
 	Holds []LimitUse // with phase LimitHold
 }
-
-// decideLimit applies a limit command.
-func (t *Tasks) decideLimit(c shard.Command) (o shard.Outcome) {
-	switch c := c.(type) {
-	case *LimitPut:
-		o = t.limits.put(c)
-	case *LimitUse:
-		o = t.limits.use(c)
-	case *LimitGrant:
-		return t.limitGrant(c)
-	case *LimitRecount:
-		t.outbox.send(c.Home, &LimitHolders{Shard: t.shard, Holds: t.slotHolders(c.Home)})
-	case *LimitHolders:
-		t.limits.countHolders(c)
-	case *LimitsDue:
-		t.limits.serveDue()
-	}
-	return o
-}

@@ -338,10 +338,11 @@ func (s *limitTable) schedule(l *limit) {
 	s.due.set(l, l.due != 0)
 }
 
-func (s *limitTable) serveDue() {
+func (s *limitTable) serveDue() shard.Outcome {
 	for steps := maxLimitSteps; steps > 0 && len(s.due) > 0 && s.due[0].due <= s.now; {
 		steps = s.serve(s.due[0], steps) - 1
 	}
+	return shard.Outcome{}
 }
 
 func (s *limitTable) put(c *LimitPut) shard.Outcome {
@@ -673,10 +674,10 @@ func (s *limitTable) resetAfterRestore(shards uint32) {
 	}
 }
 
-func (s *limitTable) countHolders(c *LimitHolders) {
+func (s *limitTable) countHolders(c *LimitHolders) shard.Outcome {
 	at := slices.Index(s.uncounted, c.Shard)
 	if at < 0 {
-		return
+		return shard.Outcome{}
 	}
 	for i := range c.Holds {
 		s.use(&c.Holds[i])
@@ -686,6 +687,7 @@ func (s *limitTable) countHolders(c *LimitHolders) {
 	for _, l := range s.limits { // LimitsDue grants the slots, in a deterministic order
 		s.schedule(l)
 	}
+	return shard.Outcome{}
 }
 
 func (s *limitTable) ofFleet(fleet string, after [16]byte) ([]FleetRow, [16]byte, error) {

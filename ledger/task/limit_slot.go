@@ -193,6 +193,12 @@ func (t *Tasks) slotHolders(home uint32) (holds []LimitUse) {
 	return holds
 }
 
+// limitRecount tells a home shard that was restored which tasks still use its slots.
+func (t *Tasks) limitRecount(c *LimitRecount) shard.Outcome {
+	t.outbox.send(c.Home, &LimitHolders{Shard: t.shard, Holds: t.slotHolders(c.Home)})
+	return shard.Outcome{}
+}
+
 // askAgainAfterRestore repeats every request for a slot, because the home shards have forgotten theirs.
 func (t *Tasks) askAgainAfterRestore() {
 	for _, i := range t.limitedTasks() {

@@ -61,24 +61,6 @@ func (h *bookingEnds) Pop() any {
 	return b
 }
 
-func (s *reservations) decide(c shard.Command) shard.Outcome {
-	switch c := c.(type) {
-	case *Reserve:
-		return s.reserve(c)
-	case *Prolong:
-		return s.prolong(c)
-	case *Unreserve:
-		return s.unreserve(c)
-	case *UnreserveAsOf:
-		return s.unreserveAsOf(c)
-	case *PassReservations:
-		return s.applyPass(c)
-	case *LendReservation:
-		return s.lend(c)
-	}
-	return s.expire()
-}
-
 func (s *reservations) reserve(c *Reserve) shard.Outcome {
 	if detail := c.validate(s.shard); detail != "" {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: detail}

@@ -13,59 +13,6 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
-// decideSteps applies a step command. ok is false for any other command.
-func (t *Tasks) decideSteps(c shard.Command) (o shard.Outcome, ok bool) {
-	switch c := c.(type) {
-	case *SaveSteps:
-		return t.saveSteps(c), true
-	case *Suspend:
-		return t.suspend(c), true
-	case *Signal:
-		return t.signal(c), true
-	case *AnswerStep:
-		return t.answerStep(c), true
-	case *FilePart:
-		return t.filePart(c), true
-	case *RetryFrom:
-		return t.retryFrom(c), true
-	case *Spawn:
-		return t.spawn(c), true
-	case *ChildReport:
-		return t.childReport(c, nil, [16]byte{}), true
-	case *TakeClasses:
-		return t.applyTakeClasses(c), true
-	case *ChildRelease:
-		return t.childRelease(c), true
-	case *Continue:
-		return t.continueTask(c), true
-	case *Fork:
-		return t.fork(c), true
-	case *Readdress:
-		return t.readdress(c), true
-	case *ClaimChild:
-		return t.claimChild(c), true
-	case *DiscardEffect:
-		return t.discardEffect(c), true
-	case *UndoChild:
-		return t.undoChild(c), true
-	case *UndoClaim:
-		return t.undoClaim(c), true
-	case *IfFinished:
-		return t.ifFinished(c), true
-	case *RecordRequests:
-		return t.recordRequests(c), true
-	case *Dismiss:
-		return t.dismiss(c), true
-	case *RetryOnce:
-		return t.retryOnce(c), true
-	case *RetryRun:
-		return t.retryRun(c), true
-	case *RetryForChild:
-		return t.retryForChild(c), true
-	}
-	return shard.Outcome{}, false
-}
-
 // checkStepClaim is like checkClaim, and also rejects a lease that is older than one that has written a step.
 func (t *Tasks) checkStepClaim(c *Claim, verb string, as ending) (uint32, *entry, shard.Outcome) {
 	by := claim{verb: verb, agent: c.Agent, node: c.Node, epoch: c.Epoch, as: as}

@@ -7,7 +7,7 @@
 // The table is the package's variable commands. A row names its type as a type argument, or through the last
 // parameter of its apply function:
 //
-//	11: onTxn[Lease](shard.Format1),
+//	11: onTasks[Lease](shard.Format1),
 //	65: onControl(shard.Format1, (*Control).nodeUp),
 //
 // A numeric key declares a constant, here kindLease and kindNodeUp. A type with several kinds has a named constant as
