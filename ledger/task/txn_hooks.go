@@ -284,3 +284,20 @@ func (t *Tasks) rollbackFinished(u *entry) {
 	t.setStuck(e, true)
 	t.move(i, e, shard.StateFailed, false)
 }
+
+// Stuck returns the IDs of tasks with an unresolved failed rollback, in ascending order.
+func (t *Tasks) Stuck() []shard.TaskID { return slices.Clone(t.stuck) }
+
+// setStuck adds a task to the list of failed rollbacks, or removes it.
+func (t *Tasks) setStuck(e *entry, on bool) {
+	i, ok := slices.BinarySearchFunc(t.stuck, e.id, shard.TaskID.Compare)
+	if e.x.Stuck = on; on == ok {
+		return
+	}
+	if on {
+		t.stuck = slices.Insert(slices.Clone(t.stuck), i, e.id)
+	} else {
+		t.stuck = slices.Delete(slices.Clone(t.stuck), i, i+1)
+	}
+	t.extras.add(prefixStuck, e.id)
+}
