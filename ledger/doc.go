@@ -52,7 +52,7 @@
 //     its codec; see "go doc ./ledger/internal/codecgen" for field types and directives.
 //  3. For a control command, name its apply function in that row, and store its objects in a controlTable that is
 //     listed last in Control.reset. For a task command, declare the row with onTasks, and add a case to decideDecoded in
-//     ledger/task/state_machine.go. A cross-shard message also needs a repair in ledger/task/reconcile.go.
+//     ledger/task/dispatch.go. A cross-shard message also needs a repair in ledger/task/reconcile.go.
 //  4. Apply it without a clock, randomness, I/O, floating point or map order. Write an audit record for every change.
 //     Add verbs to ledger/shard/audit_record.go, and outcomes to the end of the list in ledger/shard/outcome.go.
 //  5. To change how an existing command is applied, keep both behaviours:

@@ -11,6 +11,37 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
+// Tasks, steps and transactions are one state machine, the core: one transition can involve all three, so their
+// functions are methods of [Tasks]. The subjects that never decide about a task are components:
+//
+//	Component     File                  Owns                                 Needs
+//	reservations  reservation_table.go  locks on files and names             context
+//	mail          message_mail.go       messages to agents and people        context
+//	outbox        outbox.go             letters to other shards              changed rows
+//	limitTable    limit_queue.go        the queues and slots of limits       context, outbox, changed rows
+//	rowStore      store_rows.go         rows that await a checkpoint         context
+//	stepRows      step_rows.go          access to the rows of steps          rowStore
+//	keyedRows     keyed_rows.go         access to the rows of keys           context, rowStore
+//
+// The context is [applyContext]. The core calls a component, and a component never calls the core: it has no pointer
+// to Tasks and no callback that finds or moves a task. Code that needs either belongs to the core. Exported methods
+// stay on Tasks, in the files of their component.
+//
+// The functions below name each component, instead of looping over a registry, because the order of the calls
+// determines the shard's digest. It must stay the same in every release.
+
+// resetComponents empties each component, and gives it what it needs.
+func (t *Tasks) resetComponents() {
+	shared := &t.applyContext
+	t.booked = reservations{applyContext: shared}
+	t.mail = mail{applyContext: shared}
+	t.outbox = outbox{changed: &t.extras}
+	t.limits = limitTable{applyContext: shared, outbox: &t.outbox, changed: &t.extras}
+	t.store = rowStore{applyContext: shared}
+	t.stepRows = stepRows{store: &t.store}
+	t.keyedRows = keyedRows{applyContext: shared, store: &t.store}
+}
+
 // Auxiliary rows of a task shard's checkpoint:
 //
 //	'x' zeros           highest outbox sequence number

@@ -1,5 +1,6 @@
 // Package task implements [Tasks], the state machine of a task shard. Package ledger describes the rules that it shares
-// with the control shard, and how to add a command. Start at state_machine.go.
+// with the control shard, and how to add a command. Start at state_machine.go. dispatch.go leads from a command to the
+// function that applies it.
 //
 // Thaw drops finished tasks from memory. BeginFreeze, FreezeSome and ThawSome do the work of Freeze and Thaw
 // incrementally, so that a checkpoint does not stall Apply.
@@ -12,6 +13,12 @@
 //   - An idempotency key identifies one task for as long as the key is retained.
 //   - Results do not depend on whether a task is read from memory or from the checkpoint.
 //
+// # Components
+//
+// Tasks, steps and transactions are one state machine, whose functions are methods of [Tasks]. Reservations, messages,
+// the outbox, the queues of limits and the access to rows are components: types that the state machine calls, and
+// that cannot reach it. components.go lists what each owns and needs.
+//
 // # Files
 //
 // Most files without a prefix cover a task's life cycle, leases, queries and eviction. A prefix names another subject:
@@ -21,6 +28,7 @@
 //	keyed_        one workflow per key: its state, mailbox and runs
 //	limit_        concurrency and rate limits
 //	reservation_  locks on files and names
+//	message_      messages to agents and people
 //	store_        checkpoints, payloads and in-memory indexes
 //	audit_        a task's audit records, notes and erasure
 //

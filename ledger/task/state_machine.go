@@ -21,6 +21,15 @@ import (
 type Tasks struct {
 	applyContext
 
+	// The components; see components.go.
+	booked    reservations
+	mail      mail
+	outbox    outbox
+	limits    limitTable
+	store     rowStore
+	stepRows  stepRows
+	keyedRows keyedRows
+
 	low thresholds
 
 	counts   [shard.NumStates]uint64
@@ -69,15 +78,10 @@ type Tasks struct {
 	leftMillis     int64 // latest ID time of a task that is no longer in memory
 	coldMillis     int64 // latest ID time of any finished task
 
-	outbox outbox         // unacknowledged cross-shard messages
 	stuck  []shard.TaskID // tasks with an unresolved failed rollback; ascending
 	handed []shard.TaskID // unfinished tasks that have handoffs; ascending
 	extras changedRows    // auxiliary rows changed since the last Freeze
 	todo   []shard.TaskID // tasks finished by the current command, pending notification
-
-	booked reservations
-	mail   mail
-	limits limitTable
 
 	schedules scheduleTable
 
@@ -99,10 +103,6 @@ type Tasks struct {
 	promises promises
 
 	previous int64 // now, before the current log entry
-
-	store     rowStore
-	stepRows  stepRows
-	keyedRows keyedRows
 
 	carried [taskSlots]carriedField // the compressed fields of the current command
 	carries bool                    // the current command is a Submit with compressed fields
@@ -140,16 +140,10 @@ func (t *Tasks) reset() {
 	t.dirty, t.frozen, t.freeze, t.encoded, t.thawed, t.rows = nil, nil, 1, 0, 0, rows{}
 	t.keys, t.eras, t.oldIDs, t.renewal = bloom{}, nil, bloom{ids: true}, filterRenewal{}
 	t.restoredMillis, t.leftMillis, t.coldMillis = 0, 0, 0
+	t.resetComponents()
 	t.stuck, t.handed, t.extras = nil, nil, nil
-	t.outbox = outbox{changed: &t.extras}
-	t.mail = mail{applyContext: &t.applyContext}
-	t.booked = reservations{applyContext: &t.applyContext}
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
-	t.limits = limitTable{applyContext: &t.applyContext, outbox: &t.outbox, changed: &t.extras}
 	t.pending, t.waiting = nil, waitingIndex{}
-	t.store = rowStore{applyContext: &t.applyContext}
-	t.stepRows = stepRows{store: &t.store}
-	t.keyedRows = keyedRows{applyContext: &t.applyContext, store: &t.store}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
 	t.lostKeys, t.generations = nil, nil
 	t.keyChanges = nil
