@@ -122,11 +122,10 @@ func (t *Tasks) erasePayload(i uint32, e *entry, c *Erase) *entry {
 	t.purge(e.id)
 	t.dropFields(e, t.store.payloads.noteErased)
 	t.eraseSteps(i, e)
-	t.slab.bytes -= len(e.spec)
-	e.spec, e.result, e.err, e.ended = s.Append(nil), nil, "", endErased
+	t.slab.setSpec(e, s.Append(nil))
+	e.result, e.err, e.ended = nil, "", endErased
 	e.cause = 0
 	e.patch = nil
-	t.slab.bytes += len(e.spec)
 	if x := e.x; x != nil {
 		x.Terms.Verify.Input, x.Terms.Rollback.Input, x.Terms.Snapshot, x.Snapshot, x.Saved.State = nil, nil, nil, nil, nil
 		x.Terms.Limit = x.Terms.Limit.withoutKey()

@@ -147,8 +147,7 @@ func (t *Tasks) receiveClasses(i uint32, e *entry, classes []string, salt [16]by
 func (t *Tasks) replaceProvenance(e *entry, s *Spec, p *shard.Provenance) {
 	s.Provenance = p.Encode()
 	spec := s.Append(nil)
-	t.slab.bytes += len(spec) - len(e.spec)
-	e.spec = spec
+	t.slab.setSpec(e, spec)
 	var v specView
 	v.read(new(wire.NewReader(spec)))
 	e.flags |= v.related()

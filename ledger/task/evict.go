@@ -58,8 +58,8 @@ func (t *Tasks) evictEach(c *Evict, txns bool, evicting func(k int, e *entry)) s
 		t.dropFields(e, t.store.payloads.noteEvicted)
 		t.evictSteps(e)
 		t.store.payloads.freedBytes += int64(len(e.spec) + len(e.result) + deletedRowBytes)
-		t.slab.bytes -= len(e.spec)
-		e.result, e.spec, e.err, e.x = nil, nil, "", nil
+		t.slab.setSpec(e, nil)
+		e.result, e.err, e.x = nil, "", nil
 		e.patch = nil
 		t.touch(i, e)
 		t.renewal.evictions++

@@ -146,8 +146,7 @@ func (t *Tasks) trimSpec(e *entry) {
 		}
 	}
 	before := len(e.spec)
-	e.spec = task.Spec.Append(nil)
-	t.slab.bytes -= before - len(e.spec)
+	t.slab.setSpec(e, task.Spec.Append(nil))
 	t.store.payloads.freedBytes += int64(before - len(e.spec))
 }
 

@@ -78,9 +78,7 @@ func (t *Tasks) leaveLostHistory(e *entry) {
 func (t *Tasks) replaceInput(e *entry, input []byte) {
 	s := mustRead(decodeSpec(e.spec))
 	s.Input = input
-	spec := s.Append(nil)
-	t.slab.bytes += len(spec) - len(e.spec)
-	e.spec = spec
+	t.slab.setSpec(e, s.Append(nil))
 	t.dropField(e, slotInput)
 	t.storeSpecFields(e)
 }

@@ -401,8 +401,7 @@ func (t *Tasks) storeSpecFields(e *entry) {
 	from := to - encodedSize(len(v.input)) - encodedSize(len(v.context))
 	spec := make([]byte, 0, from+encodedSize(len(input))+encodedSize(len(context))+len(e.spec)-to)
 	spec = append(wire.AppendBytes(wire.AppendBytes(append(spec, e.spec[:from]...), input), context), e.spec[to:]...)
-	t.slab.bytes += len(spec) - len(e.spec)
-	e.spec = spec
+	t.slab.setSpec(e, spec)
 }
 
 // storeOpenTasks moves the large fields of the unfinished tasks to the payload store. It runs once,

@@ -112,6 +112,13 @@ func (s *slab) put(i uint32) {
 	s.used--
 }
 
+// setSpec replaces the spec of an entry in the slab, and keeps the count of bytes exact. spec must never be modified.
+// A tombstone is not in the slab, so its spec is assigned directly.
+func (s *slab) setSpec(e *entry, spec []byte) {
+	s.bytes += len(spec) - len(e.spec)
+	e.spec = spec
+}
+
 // byteArena is an arena that stores the byte strings of dozens of tasks in one allocation. Most tasks
 // finish within seconds and are freed together. encode copies out the tasks that are still
 // unfinished at a checkpoint, so they do not keep the arena alive.

@@ -487,9 +487,9 @@ func (t *Tasks) restate(c *Restate) shard.Outcome {
 		panic(fmt.Sprintf("ledger: invariant: task %s in memory: %v", e.id, err))
 	}
 	s.Context = c.Context
-	spec := s.Append(nil)
-	t.slab.bytes += len(spec) - len(e.spec)
-	e.spec, e.request, e.x.Approvals = spec, c.RequestHash, nil
+	t.slab.setSpec(e, s.Append(nil))
+	e.request = c.RequestHash
+	e.x.Approvals = nil
 	t.dropField(e, slotContext)
 	t.storeSpecFields(e)
 	t.rec = shard.Record{Verb: shard.VerbDeclare, Actor: s.SubmittedBy, RequestDigest: c.RequestHash, ParamsDigest: wire.Digest(t.field(e, slotInput, s.Input)), Detail: "says what it runs, and is approved anew"}
