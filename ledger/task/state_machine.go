@@ -335,6 +335,19 @@ func (t *Tasks) touch(i uint32, e *entry) {
 
 // move changes a task's state, writes the audit record and emits the event. The caller first sets
 // the verb-specific fields of t.rec and updates the entry's other fields.
+//
+// The task may end up in another state than to, so the caller must read e.state afterwards. Four rules can redirect
+// it. They are applied here, so that no command can forget one, and their order matters:
+//
+//  1. unverified: an exactly_once task that may have run in a lost history becomes unknown instead of ready. This rule
+//     is first because it replaces the whole move. The task must not open its key or request a slot for a run that
+//     will not start, and rules 3 and 4 would hide that it was about to become ready.
+//  2. divertToUndo: a workflow that would end without completing becomes rolling_back if it has steps to undo. The
+//     later rules must see that it has not finished. For example, it keeps its slot of a limit on unfinished tasks.
+//  3. admitRun: a keyed run stays submitted while another run of its key is open. This precedes the request for a
+//     slot. Otherwise, with a limit of one, the queued run could hold the slot that the open run needs to finish.
+//  4. withSlot: a task with a limit stays submitted until it is granted a slot. This rule is last because it sends the
+//     letters that request and free the slot, which must describe the state that the task really enters.
 func (t *Tasks) move(i uint32, e *entry, to shard.State, settled bool) {
 	if e.guarantee == shard.ExactlyOnce && to == shard.StateReady && t.unverified(e) {
 		t.doubt(i, e, !t.hasLostOrigin(e))
