@@ -82,7 +82,8 @@ func (o *outbox) ack(c *Ack) shard.Outcome {
 		letters[first] = letters[i]
 	}
 	clear(letters[:first])
-	if o.letters = letters[first:]; first == len(letters) {
+	o.letters = letters[first:]
+	if first == len(letters) {
 		o.letters = nil
 	}
 	return shard.Outcome{Replayed: first == 0}
