@@ -81,7 +81,7 @@ func (l *line) drain(err error) error {
 	return err
 }
 
-// compressing returns the context for a request. One that an idle link sends does without the additional header.
+// compressing returns the context for a request. A short one, as from an idle link, does without the additional header.
 func (l *line) compressing(ctx context.Context, active bool) context.Context {
 	if l.parts && active {
 		return linkwire.WithCompression(ctx)
@@ -97,8 +97,9 @@ func (e *end) exchangeOnce(ctx context.Context, in api.LinkExchange) (out api.Li
 	if e.line.parts && len(in.Fetch)+len(in.Download)+len(in.Carry) > 0 {
 		in.MaxKiB = e.line.receive.size() >> 10
 	}
+	closesOne := len(in.Close) == 1 && len(in.Carry) == 0 // both messages are too short for compression
 	took, err := e.line.carry(func() (err error) {
-		out, err = call(e.line.compressing(ctx, true), e, (*client.Client).LinkExchange, in)
+		out, err = call(e.line.compressing(ctx, !closesOne), e, (*client.Client).LinkExchange, in)
 		return err
 	})
 	if err == nil || took > targetTime {

@@ -1,3 +1,3 @@
-// Package linkwire has the rules that a link shares with its hub: compressed messages, payloads in parts, and idle
-// connections.
+// Package linkwire has the rules that a link shares with its hub: compressed messages, short headers, payloads in
+// parts, and idle connections.
 package linkwire

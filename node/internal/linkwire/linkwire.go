@@ -14,8 +14,9 @@ import (
 const (
 	// PathPrefix starts the routes of a link.
 	PathPrefix = "/v1/links/"
-	// MinCompressedBytes is the size from which a message is compressed.
-	MinCompressedBytes = 512
+	// MinCompressedBytes is the size from which a message is compressed. A shorter one would gain less than gzip's
+	// headers cost.
+	MinCompressedBytes = 320
 	// MaxResponseBytes limits a response after decompression. A request has the body limit of its route.
 	MaxResponseBytes = 64 << 20
 )

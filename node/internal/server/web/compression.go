@@ -41,3 +41,18 @@ func encodeBody(w http.ResponseWriter, body []byte) []byte {
 	w.Header().Set("Content-Encoding", "gzip")
 	return linkwire.Compress(body)
 }
+
+// watchForSite returns a request whose handler can ask for a short header.
+func watchForSite(w http.ResponseWriter, r *http.Request) *http.Request {
+	if response, ok := w.(*reply); ok {
+		return r.WithContext(linkwire.WithFromSite(r.Context(), &response.fromSite))
+	}
+	return r
+}
+
+// shortenHeader omits the headers of a successful response that a site's link does not read.
+func shortenHeader(w http.ResponseWriter) {
+	if response, ok := w.(*reply); ok && response.fromSite {
+		linkwire.OmitUnread(w.Header())
+	}
+}

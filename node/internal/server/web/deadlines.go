@@ -57,6 +57,8 @@ type reply struct {
 	gzip    bool // see negotiateGzip
 	whole   bool // the next write is the complete response
 
+	fromSite bool // see watchForSite
+
 	keepAlive *keepAlive // nil unless the response is an event stream
 }
 

@@ -90,6 +90,7 @@ func (s *server) handler(o operation) http.Handler {
 		stream := o.Size == ops.Lines && isLines(r) || o.Name == uploadOperation
 		if ofLink {
 			negotiateGzip(w, r, limit)
+			r = watchForSite(w, r)
 		}
 		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: stream || ofLink}
 		r.Body = b
@@ -331,6 +332,7 @@ func (s *server) write(w http.ResponseWriter, status int, v any) {
 	b = encodeBody(w, b)
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(b)))
+	shortenHeader(w)
 	markFinalWrite(w)
 	w.WriteHeader(status)
 	if r, ok := w.(*reply); ok && r.conn != nil && !r.http2 && len(b) > serverBufferBytes && len(b) <= corkedBytes {
