@@ -9,8 +9,26 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
-// Submit creates a task. A repeated Submit with the same fleet and idempotency key returns the
-// existing task. Tasks without a key are deduplicated by ID.
+// This file has the commands that take a task from its submission to a final state, and back with a retry.
+//
+// Any command can arrive twice or late, because a client that gets no response sends it again, and because an agent
+// that has lost its lease may still report. Two rules make that harmless:
+//
+//   - A repeated Submit, Cancel or holder's report changes nothing, and its outcome has Replayed set. A repeated timer
+//     command, such as Expire, gets NotDue. A Retry has no such protection unless it is sent as a [RetryOnce].
+//   - Each lease has an epoch, which is higher than that of every earlier lease of the task. The ledger rejects reports
+//     under an epoch below entry.epoch. The leader's lease table rejects those that a running attempt has superseded.
+//
+// The ledger does not see most leases begin. They exist only in the shard leader's memory, so the task stays ready here,
+// and entry.epoch is normally that of the last attempt that has ended. A task whose holder the ledger must know has
+// logged leases instead, which are committed before the agent starts; see [entry.logged].
+//
+// An effect is a task with the guarantee exactly_once, such as a payment. Its leases are logged, and it is never
+// retried on a guess; see txn_doubt.go. A condition on t.journal.Rules keeps the decisions of an older ledger format,
+// so that every release replays an old log alike.
+
+// Submit creates a task. A repeated Submit with the same fleet and idempotency key returns the existing task, or
+// KeyReused if its RequestHash differs. Tasks without a key are deduplicated by ID.
 type Submit struct {
 	ID          shard.TaskID // must be unused and belong to this shard
 	RequestHash [32]byte     // RequestHash(&Spec)
@@ -71,7 +89,7 @@ type Expire struct {
 	Reason Reason
 }
 
-// Due makes a submitted task ready if its delay has passed by ledger time.
+// Due makes a submitted task ready if its delay has passed by ledger time, which is the timestamp of the log entry.
 type Due struct{ ID shard.TaskID }
 
 // Timeout finishes a task whose deadline has passed by ledger time.
@@ -86,8 +104,9 @@ type Cancel struct {
 	Reason string
 }
 
-// Retry requeues a failed, timed-out or cancelled task and resets its attempt count. Epochs are not
-// reset. Since format 4, it also wakes a suspended task.
+// Retry requeues a failed, timed-out or cancelled task, or a workflow that was rolled back for one of those reasons. It
+// resets the attempt count, but not the epoch. It also ends the wait of a suspended task (since format 4), and of one
+// that waits for a tool's approval.
 type Retry struct {
 	ID shard.TaskID
 	By string
@@ -115,7 +134,7 @@ func (t *Tasks) submit(r *wire.Reader) shard.Outcome {
 	if o := t.validateSpec(id, &v); o.Code != shard.OK {
 		return o
 	}
-	switch { // these features require Terms; see Declare
+	switch { // a task with one of these features is created by [Declare], which carries its Terms
 	case v.guarantee == shard.ExactlyOnce:
 		return shard.Outcome{Code: shard.NotYetSupported, ID: id, Detail: "guarantee exactly_once"}
 	case len(v.after) > 0:
@@ -223,6 +242,10 @@ type claim struct {
 
 // checkClaim looks up the task and validates the claim against it. If the returned entry is nil, the
 // caller must return the outcome unchanged.
+//
+// A logged lease must match exactly. For any other task, a valid claim has a higher epoch than the ledger knows, unless
+// it is a late result. For example, after the attempt with epoch 4 has failed, a report under epoch 5 is accepted, the
+// same failure under 4 is a duplicate, and a report under 3 is stale.
 func (t *Tasks) checkClaim(id shard.TaskID, c claim) (uint32, *entry, shard.Outcome) {
 	if c.agent == "" || max(len(c.agent), len(c.node)) > wire.MaxNameBytes {
 		return 0, nil, shard.Outcome{Code: shard.Invalid, ID: id, Detail: "the agent's name is missing, or a name is too long"}
@@ -232,14 +255,16 @@ func (t *Tasks) checkClaim(id shard.TaskID, c claim) (uint32, *entry, shard.Outc
 	case e == nil:
 		return 0, nil, shard.Outcome{Code: shard.NotFound, ID: id}
 	case e.open() && e.epoch == c.epoch && e.agent == c.agent && !e.x.Inquiry.Restored:
-		return i, e, shard.Outcome{}
+		return i, e, shard.Outcome{} // the holder of the logged lease, even if the task is unknown by now
 	case c.as != endNone && e.epoch == c.epoch && e.agent == c.agent && (e.ended == c.as || e.ended == endFailed && c.as == endCompleted && (e.gated() || t.lacksVerdict(e, c.result))):
+		// The holder repeats the report that has ended its attempt. A Complete may have ended it as a failure, if the
+		// task's gate (its checks of a result) did not pass the result.
 		if e.x != nil && c.as == endCompleted && !bytes.Equal(t.resultOf(e), c.result) {
 			return 0, nil, t.refuse(e, shard.ResultDiffers, c)
 		}
 		o := e.outcome(shard.OK, true)
 		if e.ended != c.as && t.journal.Rules >= shard.Format3 {
-			o.Detail = e.err // the reason that the result was refused, in case the first response was lost
+			o.Detail = e.err // tells the holder why its result did not count, in case the first response was lost
 		}
 		return 0, nil, o
 	case e.x != nil && e.logged() && c.epoch > e.epoch:
@@ -247,6 +272,7 @@ func (t *Tasks) checkClaim(id shard.TaskID, c claim) (uint32, *entry, shard.Outc
 	case e.x != nil && (e.state == shard.StateAwaitingApproval || len(e.x.Waits) > 0), e.queuedRun():
 		return 0, nil, t.refuse(e, shard.BadState, c) // the task cannot be leased yet
 	case c.epoch == e.epoch && c.verb == shard.VerbComplete && t.acceptsLate(e, c.agent, c.epoch):
+		// The lease has expired, but nobody has had the task since. Accepting the result saves another attempt.
 	case c.epoch <= e.epoch, e.suspended(), e.undoing():
 		return 0, nil, t.refuse(e, shard.StaleLease, c)
 	case e.state.Terminal():
@@ -408,8 +434,9 @@ func (t *Tasks) due(id shard.TaskID) shard.Outcome {
 	return e.outcome(shard.OK, false)
 }
 
-// timeout finishes a task whose deadline has passed. held describes the task's lease if that lease
-// is not in the log.
+// timeout finishes a task whose deadline has passed. A running effect becomes unknown instead, because it may have
+// happened. If the task's lease is only in the leader's memory, held describes it, so that its attempt is counted and
+// the audit log names the holder. Otherwise held is nil.
 func (t *Tasks) timeout(id shard.TaskID, held *Interrupt) shard.Outcome {
 	i, e := t.find(id)
 	switch {
@@ -491,13 +518,14 @@ func (e *entry) retryable() bool {
 	return e.state == shard.StateFailed || e.state == shard.StateTimedOut || e.state == shard.StateCancelled
 }
 
-// retry requeues a finished task. See planRewind for fromStep.
+// retry applies a [Retry]. A workflow runs again from the failures that ended it or, if fromStep is not 0, from that
+// position in its saved steps. [Tasks.planRewind] chooses the steps; an effect that has happened is not repeated.
 func (t *Tasks) retry(c *Retry, fromStep uint32) shard.Outcome {
 	if len(c.By) > wire.MaxNameBytes {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "the caller name is too long"}
 	}
 	i, e := t.find(c.ID)
-	if e != nil && i == 0 { // copy: awaited calls find, which overwrites t.scratch
+	if e != nil && i == 0 { // e was read from the checkpoint into a buffer that the next find, in t.awaited, overwrites
 		own := *e
 		e = &own
 	}
@@ -510,7 +538,7 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) shard.Outcome {
 	case e.suspended() && t.journal.Rules >= shard.Format4, e.waitsForCode() && t.journal.Rules >= shard.Format5:
 		return t.wake(i, e, c.By, fromStep)
 	case e.recovery().forChild && fromStep == 0 && (e.state == shard.StateCompleted || !e.state.Terminal() && !e.undoing()):
-		return e.outcome(shard.OK, true)
+		return e.outcome(shard.OK, true) // a request to retry its failed child has retried this workflow; see [RetryForChild]
 	case !e.retryable(), !t.awaited(e):
 		return e.outcome(shard.BadState, false)
 	case e.keyed() && len(t.keyOf(e).queued) >= MaxQueuedRuns:
@@ -529,8 +557,11 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) shard.Outcome {
 	return t.requeue(i, e, c.By, fromStep, false)
 }
 
-// requeue implements the retry of a finished, in-memory task. A child that is resumed after an outage keeps its
-// approvals, and goes on numbering its attempts.
+// requeue implements the retry of a finished, in-memory task. It clears the result, the attempts, the approvals and a
+// deadline that has passed, and drops the saved steps that must run again.
+//
+// resumed is true if the same run continues, as when a workflow retries a child that has just failed in an outage. The
+// task then keeps its approvals and its attempt numbers. Its earlier attempts are forgiven: they use none of its retries.
 func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32, resumed bool) shard.Outcome {
 	var plan *rewind
 	if e.steps != nil {
@@ -538,7 +569,7 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32, resumed 
 		t.rewindGivenUp(i, e)
 		plan = t.planRewind(e, fromStep)
 	}
-	t.storeSpecFields(e) // it may have finished before format 3
+	t.storeSpecFields(e) // moves large payloads to the payload store, which a task from before format 3 has not done
 	t.setResult(e, nil)
 	e.notBefore = 0
 	if resumed {
@@ -560,10 +591,14 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32, resumed 
 		}
 	}
 	floor := t.losses.Last().EpochFloor
-	if e.guarantee != shard.ExactlyOnce && e.created <= t.restoredAt { // fences the holder of a retry in the lost history
+	// The task may also have been retried in a history that a restore has lost, and that holder may still report. The
+	// floor is above all epochs of that history (restored.go), so it rejects the report. An effect keeps its epoch,
+	// because a low one makes [Tasks.move] verify it first.
+	if e.guarantee != shard.ExactlyOnce && e.created <= t.restoredAt {
 		e.epoch = max(e.epoch, floor)
 	}
-	if t.journal.Rules >= shard.Format2 && e.x != nil && e.ready == 0 && e.epoch <= floor { // its dependencies were never satisfied
+	// A task that was never ready or leased waits for its dependencies again. Only a lease has an epoch above the floor.
+	if t.journal.Rules >= shard.Format2 && e.x != nil && e.ready == 0 && e.epoch <= floor {
 		var v specView
 		r := wire.NewReader(e.spec)
 		v.read(&r)
@@ -572,7 +607,7 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32, resumed 
 	if t.journal.Rules >= shard.Format5 {
 		e.recoveryForUpdate().RetriedMillis = t.now
 	}
-	former := t.runInput(e)
+	former := t.runInput(e) // a keyed workflow's input is its key's state, which move may replace with a newer one
 	to := t.waitingState(e)
 	t.rec = shard.Record{Verb: shard.VerbRetry, Actor: by}
 	t.move(i, e, to, false)

@@ -7,19 +7,30 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
-// A shard loses history when it is restored from a backup or a survivor, and when its log is salvaged. The outside
-// world remembers what the shard has forgotten. Invariants, since format 4:
+// A shard loses history when it is restored from a backup or from the last surviving replica, and when the damaged end
+// of its log is cut off (a salvage). The outside world remembers what the shard has forgotten. For example, a backup of
+// 10:00 is restored at 11:00. It shows a payment as ready, although an agent may have paid it at 10:05, and it lacks a
+// payment that a workflow created at 10:30 and will now create again. That hour is the lost history.
 //
-//   - Epochs, message numbers and slot rounds continue above all that the lost history can have issued.
-//   - An effect that the lost history can have performed becomes ready only after a verification. [Tasks.move]
+// The floor is a number above every epoch that the lost history might have issued. An effect (an exactly_once task) is
+// put in doubt by making it unknown, so that its verify hook or a person must say whether it happened; see txn_doubt.go.
+//
+// Invariants, since format 4:
+//
+//   - New epochs of leases and reservations continue above those of the lost history, so a holder from that hour is
+//     rejected as stale. So do the numbers of agents' messages, and of tasks' requests for a slot in a concurrency limit.
+//   - An effect that the lost history might have performed becomes ready only after a verification. [Tasks.move]
 //     enforces that for every path; see [Tasks.unverified].
-//   - Since format 8, that includes the effects that its tasks cause without a step (restored_origin.go), and for a
-//     period every effect with a verifier (store_lost_keys.go).
-//   - Links with other shards are repaired; see reconcile.go.
+//   - That includes new effects: those that an old workflow calls as steps and, since format 8, those that an old task's
+//     handler submits through a client (restored_origin.go).
+//   - A client may also resubmit an effect whose idempotency key was lost. Since format 8, a new effect with a verify
+//     hook is therefore verified first for seven days, unless another cluster has sent it (store_lost_keys.go).
+//   - References between the tasks of different shards are repaired; see reconcile.go.
+//
+// Tasks.restoredAt is the end of the latest loss in any shard, because one shard's lost tasks cause tasks in others.
 
-// restored revokes every lease of the old cluster. It raises each unfinished task's epoch to the
-// floor, which fences out the old holder. Existing reservations last until they expire, and new
-// ones get epochs above the floor.
+// restored revokes every lease of the old cluster, by raising the epochs of the unfinished tasks to the floor. Existing
+// reservations (locks on files and names) last until they expire, and new ones get epochs above the floor.
 //
 // A running exactly_once task becomes unknown. Since format 3, so does every exactly_once task that
 // could have run after the backup was taken.
@@ -51,7 +62,7 @@ func (t *Tasks) restored(c *shard.ClusterRestored) shard.Outcome {
 	return shard.Outcome{}
 }
 
-// adoptEarlierLoss applies the rules of format 4 to the tasks that a loss under format 3 has left.
+// adoptEarlierLoss runs at the upgrade to format 4. It applies that format's rules to a loss that happened under format 3.
 func (t *Tasks) adoptEarlierLoss() {
 	t.losses = journal.Losses{{FromMillis: t.restoredAt, ToMillis: t.restoredAt, EpochFloor: t.term << EpochTermShift}}
 	t.saveLosses()
@@ -74,7 +85,7 @@ func (t *Tasks) revokeAll(floor uint64) {
 			continue
 		}
 		if e.state == shard.StateSubmitted && e.notBefore > t.now && t.unverified(e) {
-			continue // it is verified when it is due
+			continue // a delayed effect keeps its low epoch, so that it is verified when it becomes due
 		}
 		e.epoch = floor
 		t.touch(it.place, e)
@@ -100,17 +111,22 @@ func (t *Tasks) predatesLoss(id shard.TaskID) bool {
 	return t.restoredAt != 0 && t.journal.Rules >= shard.Format4 && !id.IsZero() && id.Millis() <= t.restoredAt
 }
 
-// inLostHistory reports whether a lost history can have run this task, or one that it replaces.
+// inLostHistory reports whether the lost history might have run this task, or the same work under another task ID. The
+// latter is true of a child that an old workflow creates again, and of a task that matches a mark. If damage to a
+// checkpoint destroys a task, the repair keeps a mark of it, such as the hash of its key; see store_lost_keys.go.
 func (t *Tasks) inLostHistory(e *entry) bool {
-	if e.steps.past().reachedMillis > t.restoredAt {
+	if e.steps.past().reachedMillis > t.restoredAt { // it has continued past the lost period; see [Tasks.slept]
 		return t.matchesMark(e)
 	}
 	inherited := e.steps != nil && e.steps.restored || t.lostStart(e) != 0
 	return e.created <= t.restoredAt || inherited || t.matchesMark(e)
 }
 
-// unverified reports whether a lost history can have performed an effect that has not been in doubt since.
-// Doubt raises the epoch to the floor, so a loss need not visit finished tasks.
+// unverified reports whether an effect must be put in doubt before it may become ready.
+//
+// The epoch records whether that has been done since the latest loss, because [Tasks.doubt] raises it to the floor. A
+// restore can therefore skip the finished tasks, which are on disk. For example, a payment that failed at 09:00 keeps its
+// low epoch. If somebody retries it at 12:00, it is verified first, since it may also have been retried at 10:30.
 func (t *Tasks) unverified(e *entry) bool {
 	if e.guarantee != shard.ExactlyOnce || e.epoch >= t.losses.Last().EpochFloor || e.open() {
 		return false
@@ -118,9 +134,10 @@ func (t *Tasks) unverified(e *entry) bool {
 	return t.repeatsLost(e) || t.hasLostOrigin(e)
 }
 
-// hasLostOrigin reports whether a lost history can have had this very effect, or the task that has caused it.
+// hasLostOrigin reports whether the lost history might have had this very effect, or the task that has caused it. An
+// effect without a lost origin is new work: nothing but a lost idempotency key could make it a repeat.
 func (t *Tasks) hasLostOrigin(e *entry) bool {
-	if e.state != 0 && t.inLostHistory(e) {
+	if e.state != 0 && t.inLostHistory(e) { // the state is 0 while the task is being created
 		return true
 	}
 	return t.matchesMark(e) || t.predatesLoss(e.brief().Parent) || t.lostStart(e) != 0
@@ -136,8 +153,8 @@ func (t *Tasks) mayHaveRun(i uint32, e *entry) {
 
 const mayHaveRunReason = "it may have run after the restored backup was taken"
 
-// mayHaveCreated is mayHaveRun for an effect that a step has just created. Its creation may have put it in doubt already,
-// with the shorter wait of new work.
+// mayHaveCreated is mayHaveRun for an effect that an old workflow has just created as a child or undo. [Tasks.move] may have
+// put it in doubt before its origin was known, with the short wait of newWorkWaitMillis. That wait is then extended.
 func (t *Tasks) mayHaveCreated(i uint32, e *entry) {
 	if e.state != shard.StateUnknown {
 		t.mayHaveRun(i, e)
@@ -148,17 +165,20 @@ func (t *Tasks) mayHaveCreated(i uint32, e *entry) {
 	}
 }
 
-// awaitLostHolder sets the time until which an agent of the lost history may act. It began no later than the loss ended.
+// awaitLostHolder sets the time until which an agent of the lost history may act. The old cluster renews no lease after
+// the restore, so the wait counts from then. With a lease of 5 minutes and a restore at 11:00, it ends just after 11:05.
 func (t *Tasks) awaitLostHolder(e *entry) {
 	t.mayStillAct(e)
 	e.x.Inquiry.ActiveMillis -= t.now - t.restoredAt
 }
 
-// newWorkWaitMillis limits the time after a loss in which a verifier's "no" does not count for an effect that has no lost
-// origin. Most such effects are new, and must not wait for a long lease that nobody holds.
+// newWorkWaitMillis limits the time after a loss in which a verify hook's "no" does not count for new work. Nearly all
+// such effects never had a holder, and waiting for a whole lease could stop them for hours. The price is that a lost
+// holder of the same key must have finished within this time.
 const newWorkWaitMillis = 60_000
 
-// doubt implements mayHaveRun. newWork is true for an effect without a lost origin. The caller sets t.rec.
+// doubt makes an effect unknown because of a loss, without using an attempt, and raises its epoch to the floor. newWork is
+// true for an effect without a lost origin. The caller sets t.rec.
 func (t *Tasks) doubt(i uint32, e *entry, newWork bool) {
 	q, reason := Inquiry{Restored: true, Uncounted: true}, mayHaveRunReason
 	if t.journal.Rules >= shard.Format4 {
@@ -182,7 +202,8 @@ func (t *Tasks) awaitsFirstVerification(e *entry) bool {
 	return e.state == shard.StateUnknown && createdSince && e.x.Inquiry.Restored
 }
 
-// cancelUnlessHappened keeps such an effect from running. It stays unknown, because the lost history may have performed it.
+// cancelUnlessHappened cancels an effect that awaits its first verification. The lost history may have performed it, so
+// it stays unknown. It ends as cancelled if the answer is no, and as completed if it is yes.
 func (t *Tasks) cancelUnlessHappened(i uint32, e *entry, code cause.Code, c *Cancel) shard.Outcome {
 	if e.x.Cancel {
 		return e.outcome(shard.OK, true)
@@ -194,17 +215,21 @@ func (t *Tasks) cancelUnlessHappened(i uint32, e *entry, code cause.Code, c *Can
 	return e.outcome(shard.OK, false)
 }
 
-// slept accounts for a sleep that has ended. If the task did nothing else meanwhile, a lost history needed as long to
-// get past it. A chain of detached children leaves the doubt once its sleeps add up to more than the lost period.
+// slept adds a sleep that has ended to [Tasks.earliest], the earliest time at which the lost history might have reached
+// the task's current step. The lost history had to sleep just as long, if the sleep was the task's only open step.
+//
+// Without this, a workflow that runs forever would have its effects doubted forever. For example, a task charges a
+// customer, sleeps for a day, and hands the next round to a new child or to a continuation. A lost hour cannot have
+// included the second round. That round inherits the time, which is after restoredAt, and so is not doubted.
 func (t *Tasks) slept(e *entry, s *Step) {
 	x := e.steps
 	if t.restoredAt == 0 || t.journal.Rules < shard.Format4 || !t.inLostHistory(e) || len(x.open) != 1 || !x.open[0].relative || s.Seq != x.seq {
 		return
 	}
 	if len(x.lost) > 0 || s.OpenMillis <= t.restoredAt && !x.open[0].awaited {
-		return // the lost history may have created children during the sleep
+		return // the sleep began before the restore, and the lost history may have done other steps beside it
 	}
-	opened := mustRead(decodeStep(s.Seq, mustRead(t.store.get(stepKey(e.id, s.Seq))))) // without later clock steps
+	opened := mustRead(decodeStep(s.Seq, mustRead(t.store.get(stepKey(e.id, s.Seq))))) // as stored, before any clock correction
 	x.earliest = t.earliest(e) + opened.DueMillis - opened.OpenMillis
 }
 

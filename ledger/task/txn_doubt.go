@@ -10,14 +10,26 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
-// This file handles tasks whose agent disappeared during an attempt. An exactly_once task stays
-// unknown until one of these resolves it, in order of preference: a late report from the agent, the
-// verify hook, a rollback, or a person.
+// This file handles an effect (an exactly_once task) whose outcome nobody knows. For example, the agent may have charged
+// a card just before it crashed. A retry could charge twice, and a failure could hide a charge, so the task becomes
+// unknown. So it does after a cancellation or deadline during the attempt, after a restore, and if the holder reports a
+// [Doubt], or a failure without saying that the effect was not done.
+//
+// The first of these to give an answer ends the state:
+//
+//   - The holder's late result, or its report that the effect was not done.
+//   - The verify hook, a task that looks up whether the effect happened; see [Tasks.inquire].
+//   - A rollback: on request, if the effect happened in part, or if the terms ask for one when nobody can tell.
+//   - A person's [Resolve].
+//
+// A "yes" counts at any time. A "no" counts only if the verify task looked after the former holder had to stop, because
+// the holder may not know yet that it has lost its lease; see [Inquiry].ActiveMillis.
 
 // CancelledWhileRunning is the error of an effect that a cancellation has made unknown.
 const CancelledWhileRunning = "cancelled while it ran"
 
-// expireLogged expires a replicated lease.
+// expireLogged expires a lease that was committed to the log; see [entry.logged]. An effect becomes unknown. If the lease
+// ends early, for example because its agent has disconnected, the holder may still be at work.
 func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) shard.Outcome {
 	if e.state != shard.StateRunning || c.Epoch != e.epoch || c.Agent != e.agent {
 		return e.outcome(shard.NotDue, false)
@@ -26,7 +38,7 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) shard.Outcome {
 	if e.guarantee == shard.ExactlyOnce {
 		if c.Reason != ReasonLeaseExpired {
 			t.mayStillAct(e)
-			e.x.Inquiry.Delegated = false // the link is gone
+			e.x.Inquiry.Delegated = false // a holder that is gone will never report, so stop waiting for it
 		}
 		t.noteCrash(e, c.Reason)
 		return t.markUnknown(i, e, c.Reason.cause(), c.Reason.String())
@@ -35,8 +47,8 @@ func (t *Tasks) expireLogged(i uint32, e *entry, c *Expire) shard.Outcome {
 	return e.outcome(shard.OK, false)
 }
 
-// rollBackStarted starts the rollback of a task that was started and no longer has a holder. The caller
-// sets t.rec.
+// rollBackStarted starts the rollback of a task that was started and no longer has a holder. settled is true if the
+// holder itself has ended the attempt; see [Event].Settled. The caller sets t.rec.
 func (t *Tasks) rollBackStarted(i uint32, e *entry, settled bool) {
 	e.x.Undo, e.notBefore = false, 0
 	t.move(i, e, shard.StateRollingBack, settled)
@@ -82,12 +94,13 @@ func (t *Tasks) markUnknown(i uint32, e *entry, code cause.Code, reason string) 
 func (t *Tasks) inquire(i uint32, e *entry) {
 	x := e.x
 	switch {
-	case x.Inquiry.Delegated:
+	case x.Inquiry.Delegated: // only the other cluster knows what has happened, so wait for its link's report
 	case x.Terms.Verify.Declared() && !x.Asked:
 		x.Asked = true
 		x.Verify = t.hook(e, RoleVerify)
 		t.touch(i, e)
-	case e.failedUnverifiably() && x.Terms.OnFailureAll && x.Saga.IsZero() && !x.Cancel: // the failure is final
+	case e.failedUnverifiably() && x.Terms.OnFailureAll && x.Saga.IsZero() && !x.Cancel:
+		// No retry will follow, and the terms say that a failure rolls back all tasks with this one's session ID.
 		t.undo(i, e, "", "it has failed, and nobody can tell whether it happened")
 		t.outbox.send(t.shard, &SagaAsk{Fleet: e.class.fleet, Session: e.session(), Cause: e.id})
 	case e.failedUnverifiably() && x.Terms.OnFailure:
@@ -97,7 +110,7 @@ func (t *Tasks) inquire(i uint32, e *entry) {
 	}
 }
 
-// settle clears the state of an unknown outcome and cancels any pending verify task.
+// settle ends an inquiry once its answer is known: it clears the [Inquiry] and cancels any pending verify task.
 func (t *Tasks) settle(e *entry) {
 	if e.state == shard.StateUnknown && !e.x.Verify.IsZero() {
 		if i, v := t.find(e.x.Verify); v != nil && !v.state.Terminal() {
@@ -113,7 +126,8 @@ func (t *Tasks) settle(e *entry) {
 	e.x.Asked, e.x.Inquiry = false, Inquiry{}
 }
 
-// failed moves a task to its next state after a failed attempt. The caller sets t.rec.
+// failed moves a task to the state that its retry policy has chosen after a failed attempt, unless a rollback or a
+// cancellation is due instead. settled is true if the holder itself has ended the attempt. The caller sets t.rec.
 func (t *Tasks) failed(i uint32, e *entry, to shard.State, settled bool) {
 	if e.x == nil {
 		t.move(i, e, to, settled)
@@ -126,7 +140,7 @@ func (t *Tasks) failed(i uint32, e *entry, to shard.State, settled bool) {
 	case e.x.Undo && e.mayHaveEffect(), to == shard.StateFailed && e.x.Terms.OnFailure && !e.x.Cancel && !e.x.Undo:
 		t.rollBackStarted(i, e, settled)
 		return
-	case e.neededAgain():
+	case e.neededAgain(): // one workflow has cancelled the effect, but another has since called it under the same key
 		t.withdrawCancel(i, e, settled)
 		return
 	case e.x.Cancel || e.x.Undo: // do not retry
@@ -177,7 +191,8 @@ func (t *Tasks) resolve(c *Resolve) shard.Outcome {
 		return shard.Outcome{Code: shard.NotFound, ID: c.ID}
 	}
 	stuck := e.x != nil && e.x.Stuck && e.state == shard.StateFailed && c.As != ResolveNotDone
-	if e.recovery().UndoCause != 0 && c.As == ResolveCompleted { // other steps may be undone already
+	// A workflow whose rollback has failed cannot be ruled completed, because some of its steps may be undone already.
+	if e.recovery().UndoCause != 0 && c.As == ResolveCompleted {
 		stuck = false
 	}
 	t.rec = shard.Record{Actor: c.By, Epoch: e.epoch, Detail: shard.VerbResolve}
@@ -281,7 +296,7 @@ func (t *Tasks) notifyFinished(id shard.TaskID) {
 	t.answerUndoRequests(e)
 }
 
-// requestsSaga reports whether the end of a declared task rolls back its session.
+// requestsSaga reports whether the end of a task with [Terms] rolls back its session: all tasks with its session ID.
 func (t *Tasks) requestsSaga(e *entry) bool {
 	return e.mayRequestSaga() && (e.state != shard.StateTimedOut || t.mayHaveStarted(e))
 }
@@ -310,7 +325,7 @@ func (t *Tasks) verifyFinished(v *entry) {
 		return
 	}
 	if t.journal.Rules >= shard.Format3 && e.x.Inquiry.Happened {
-		return // the holder's result arrived first, and its gate decides
+		return // the holder's result arrived first, and the checks of the task's gate decide
 	}
 	says, result, report := verdictUnknown, []byte(nil), t.resultOf(v)
 	if v.state == shard.StateCompleted {
@@ -394,20 +409,24 @@ func (m *Terms) Format() uint8 {
 // continues if the effect did not happen. It is zero before format 3.
 type Inquiry struct {
 	// ActiveMillis is the time until which the holder may still perform the effect.
-	// A "no" from a verification that could start earlier is not evidence.
+	// A "no" from a verification that could start before then is not evidence. For example, a task with a lease of 30 s
+	// is cancelled at 12:00:00. A "no" at 12:00:10 is asked again after 12:00:30, since the charge may land at 12:00:20.
 	ActiveMillis int64
 	RetryMillis  int64    // earliest start of the next attempt
 	Observed     Observed // the holder's report; 0 if it made none
 	NoRetry      bool     // the holder ruled out another attempt
 	Uncounted    bool     // the attempt does not count against the retry policy
 	Restored     bool     // the backup shows no holder, but there may have been one since
-	Happened     bool     // the effect happened at least in part, so the holder cannot deny it
+	Happened     bool     // the effect happened at least in part, so a later "not done" from the holder is not believed
 
-	// See [EndAttempt]. Since format 6.
+	// Outage and OutageLimit are kept from the holder's [EndAttempt]: it failed because a service was unavailable.
+	// OutageLimit, unless it is 0, limits the retries for that reason of a task with the default policy. Since format 6.
 	Outage      bool
 	OutageLimit uint32
 
-	Delegated bool // the holder has yet to report; see [DelegatedHold]. Since format 6.
+	// Delegated is true while a site's link, which has handed the task to another cluster, has yet to report. Until then,
+	// no verify task or automatic rollback starts; see [DelegatedHold]. Since format 6.
+	Delegated bool
 }
 
 // These flags share the byte of Inquiry.Observed.
@@ -456,15 +475,17 @@ func (t *Tasks) mayStillAct(e *entry) {
 		hold = 0
 	}
 	until := t.now + min(max(e.leaseMs, e.x.HeldMillis, hold), maxDelayMillis) + t.clockAllowance()
-	if t.journal.Rules >= shard.Format8 { // only the holder may shorten a wait that it has reported
+	// The holder may have reported that its request can take effect until a later time ([EndAttempt].DelayMillis). A
+	// cancellation or restore after that report must not shorten the wait.
+	if t.journal.Rules >= shard.Format8 {
 		until = max(until, e.x.Inquiry.ActiveMillis)
 	}
 	e.x.Inquiry.ActiveMillis = until
 	t.notePromise(e.x.Inquiry.ActiveMillis)
 }
 
-// knownToHaveHappened stops the verification of an effect that is known to have happened, although
-// its result is not accepted yet.
+// knownToHaveHappened stops the verification of an effect that has happened but cannot complete yet: its result waits
+// for the gate's checks or has failed them, or it happened only in part.
 func (t *Tasks) knownToHaveHappened(e *entry) {
 	e.x.Asked, e.x.Inquiry.Happened = true, t.journal.Rules >= shard.Format3
 }
@@ -484,7 +505,8 @@ func (t *Tasks) mayResolve(e *entry, person string) bool {
 	return e.state != shard.StateUnknown || named == "" || named == AnyVerifier || t.same(named, person)
 }
 
-// awaitAgain subscribes to the dependencies of a task that ignored them while it was unknown.
+// awaitAgain subscribes to a task's dependencies again. A restore can make a waiting effect unknown, and an unknown task
+// ignores the notice that a dependency has finished.
 func (t *Tasks) awaitAgain(e *entry) {
 	if e.state != shard.StateSubmitted {
 		e.x.Waits = nil
@@ -523,9 +545,9 @@ var verdictNames = []string{"can't tell", "yes", "no", "partly"}
 
 func (a verifyVerdict) String() string { return enum.Name(verdictNames, uint8(a)) }
 
-// parseVerifyResult parses a verify task's result: true, false, "yes", "no", "partial", or an object with
-// one of these in its "happened" member. The object's optional "result" member becomes the verified
-// task's result. Any other input gives verdictUnknown.
+// parseVerifyResult parses a verify task's result: true, false, "yes", "no", "partial", "partly", or an
+// object with one of these in its "happened" member. The object's optional "result" member becomes the
+// verified task's result. Any other input gives verdictUnknown.
 func parseVerifyResult(result []byte) (verifyVerdict, []byte) {
 	b := rawjson.SkipSpace(result)
 	if len(b) == 0 || b[0] != '{' {

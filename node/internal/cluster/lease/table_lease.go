@@ -8,29 +8,48 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
+// This file grants, renews and ends the leases of a shard's leader. A lease gives one agent a task for a limited time.
+// To save a commit per task, most leases are granted in memory. The log knows a lease in one of three ways:
+//
+//   - Not at all. That is the case for a short, ordinary task.
+//   - Pinned: the lease was granted in memory and copied to the log later, so that the next leader finds it.
+//   - Logged: the lease was committed before its agent got it, because the ledger must know the holder, as for an
+//     exactly_once task. The ledger then assigns the epoch.
+//
+// Invariants:
+//
+//   - A task has at most one lease in the table, and each grant has a higher epoch than the one before. The high bits of
+//     an epoch are the Raft term, so no two leaders issue the same one.
+//   - A new leader leases no task from an earlier term until it has recovered that term's leases (mu.opened). It may lease
+//     tasks that were created in its own term sooner (mu.fresh). The package comment describes the recovery.
+//   - A result that is being committed (slot.ending) holds off the lease's expiry for ProposeAgainMs. After that, the order
+//     of the log decides. Once an expiry is being committed (lease.expiring), the lease is not renewed.
+
 // Grant is a lease as delivered to the holder's node.
 type Grant struct {
 	ID          ledger.TaskID
 	Epoch       uint64
 	LeaseMillis int64
 	Attempt     uint32
-	Theft       *StealInfo
-	// Action and Target are set once the task has been read. Target ends with the fleet's scope, if it has one.
+	Theft       *StealInfo // set if the task was stolen from another queue
+	// Action and Target are set once the holder's node has read the task from the ledger. If only the fleet's own agents
+	// may take the task, Target has the suffix that separates its queue from those of other fleets.
 	Action, Target string
-	Logged         bool // the lease is in the log or, if Epoch is 0, must still be committed to it
-	HasSteps       bool // the task must be read from the leader, because a replica may lack its latest steps
-	Repeated       bool // the task keeps being released; set only on the leader
-	Handed         bool // a handoff has ended the sender's lease, so it is too late to refuse the task for an isolation
-	Redelivered    bool // an earlier request may have delivered the lease, so it must not be returned
-	Isolation      task.Isolation
-	Priority       task.Priority // set by the holder's node
-	Parent         ledger.TaskID // set by the holder's node; zero: none
-	TransitMillis  int64         // how long the grant took to reach the holder's node, if known
-	DelayMillis    int64         // once the lease is returned, how long its task stays out of the queue
+	Logged         bool           // the lease is in the log or, if Epoch is 0, must still be committed to it
+	HasSteps       bool           // the task must be read from the leader, because a replica may lack its latest steps
+	Repeated       bool           // agents keep releasing the task, so its leases get no sampled record; set only on the leader
+	Handed         bool           // another agent has handed the task over, so a pause or another task's isolation does not refuse it
+	Redelivered    bool           // an earlier request may have delivered the lease, so it must not be given back as unstarted
+	Isolation      task.Isolation // whether the task must run apart from others, because it may have crashed its agent
+	Priority       task.Priority  // set by the holder's node
+	Parent         ledger.TaskID  // set by the holder's node; zero: none
+	TransitMillis  int64          // how long the grant took to reach the holder's node, if known
+	DelayMillis    int64          // if the lease is given back, how long its task stays out of the queue
 }
 
 // LeaseTo leases the tasks that the handles refer to, to an agent connected to the given node. It skips stale
-// handles and leased tasks: the scheduler's queue is only a hint, and the table is authoritative.
+// handles and leased tasks: the scheduler's queue is only a hint, and the table is authoritative. For a task with logged
+// leases, it returns a grant with epoch 0, which the caller must commit.
 func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) []Grant {
 	out, requeue := d.leaseTo(handles, agent, node, nowMillis, out)
 	if len(requeue) > 0 {
@@ -39,8 +58,8 @@ func (d *Table) LeaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 	return out
 }
 
-// Reclassify declares that Class may return other results than before. From now on, no task is leased from
-// the queue of its former class. Call [Table.Again] to requeue the waiting tasks.
+// Reclassify declares that Class, which chooses a task's queue, may return other results than before. From now on, no
+// task is leased from the queue of its former class. Call [Table.Again] to requeue the waiting tasks.
 func (d *Table) Reclassify() { d.classes.Add(1) }
 
 func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMillis int64, out []Grant) (_ []Grant, requeue []Ready) {
@@ -49,6 +68,8 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 	if d.mu.term == 0 || !d.mu.opened && !d.mu.fresh {
 		return out, nil
 	}
+	// Tasks that poll, by giving up their lease with a delay again and again, wait in a line outside the queue (waits.go).
+	// For each other task that is leased ahead of such a line, alternate lets one of them in, so that neither kind starves.
 	var overtakers []groupKey
 	var why *Choice
 	fleet := "" // of the task that why explains
@@ -92,7 +113,7 @@ func (d *Table) leaseTo(handles []sched.Handle, agent string, node uint64, nowMi
 		s.lease = lease{Agent: agent, node: node, Epoch: s.epoch, Assigned: nowMillis,
 			Expires: nowMillis + s.brief.LeaseMillis, confirmBy: nowMillis + confirmMillis, pinAt: nowMillis + pinAfterMillis}
 		if s.covered() {
-			s.lease.pinAt = 0
+			s.lease.pinAt = 0 // a polling task is pinned once for all its leases
 		}
 		d.linkHolder(i, agent)
 		d.mu.leased++
@@ -116,11 +137,13 @@ const (
 	ClaimValid     ClaimVerdict = iota
 	ClaimStale                  // the epoch has ended or been superseded
 	claimUnknown                // the table has no such lease; the ledger decides
-	ClaimNotLeader              // this node is not the leader
+	ClaimNotLeader              // this node is not the leader, or has yet to recover the leases; try again
 	ClaimExpiring               // too late for a renewal; the lease ends unless this leader is deposed
 )
 
-// claim validates a claim to a lease. Call with the lock held.
+// claim validates an agent's claim that it holds a task under an epoch. It returns claimUnknown if the table has no such
+// lease but the claim may be true. For example, the leader of term 6 granted a lease in memory and failed, and the leader
+// of term 7 has not leased the task since. Call with the lock held.
 func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, ClaimVerdict) {
 	if d.mu.term == 0 {
 		return 0, ClaimNotLeader
@@ -137,15 +160,17 @@ func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, Cla
 		return i, claimUnknown // the holder was lost and has come back; the ledger decides
 	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch, s.releasedAt(epoch):
 		return i, ClaimStale
-	case epoch == s.epoch && agent == s.last: // the lease was given back, or was never confirmed
+	case epoch == s.epoch && agent == s.last:
+		// The table took this lease back as unstarted or undelivered, but its holder is at work after all. Nobody has had
+		// the task since, so keeping that work is better than starting it again.
 	case !s.old || epoch>>EpochTermShift == 0 || epoch>>EpochTermShift >= d.mu.term:
 		return i, ClaimStale // this task never had that epoch
 	}
 	return i, claimUnknown
 }
 
-// Predates reports whether an epoch belongs to a later term than the table's. The node must then confirm that it still
-// leads before it rejects a claim.
+// Predates reports whether the table is older than an epoch, that is, whether a leader of a later term has issued it. The
+// node may then have been deposed, so it must confirm that it still leads before it rejects a claim.
 func (d *Table) Predates(epoch uint64) bool { return epoch>>EpochTermShift > d.LeaderTerm() }
 
 // held is the result of a renewal.
@@ -176,7 +201,7 @@ func (d *Table) Renew(q *RenewRequest, nowMillis int64) (held, ClaimVerdict) {
 		return held{}, ClaimExpiring
 	}
 	s.lease.setDelivered()
-	if s.lease.unproven {
+	if s.lease.unproven { // only a node had reported this lease, and now its holder shows that it is alive
 		s.lease.unproven = false
 		s.lease.pinAt = nowMillis
 	}
@@ -218,7 +243,8 @@ func (d *Table) Confirmed(id ledger.TaskID, epoch uint64) bool {
 	return ok && d.slot(i).lease.Epoch == epoch && d.slot(i).lease.confirmed
 }
 
-// Unconfirm records that a committed lease is in transit to a node.
+// Unconfirm records that a logged lease has been committed and is now on its way to the agent's node. If that node does
+// not confirm it in time, the leader asks, so that a grant that was lost in transit does not block the task.
 func (d *Table) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -229,9 +255,9 @@ func (d *Table) Unconfirm(id ledger.TaskID, epoch, node uint64, nowMillis int64)
 	}
 }
 
-// GiveBack takes back an unstarted lease without counting an attempt. If the lease is in the log, the caller
-// must propose the returned command. The result done is false if this node is not the leader or has not yet
-// recovered the lease.
+// GiveBack takes back a lease without counting an attempt. The caller must know that its task has not started. If the
+// lease is logged or pinned, the caller must propose the returned command. The result done is false if this node is not
+// the leader or has not yet recovered the lease.
 func (d *Table) GiveBack(id ledger.TaskID, epoch uint64) (c ledger.Command, done bool) {
 	d.mu.Lock()
 	if d.mu.term == 0 || !d.mu.opened && epoch>>EpochTermShift < d.mu.term {
@@ -323,7 +349,7 @@ func (d *Table) AdmitLate(id ledger.TaskID, epoch uint64, nowMillis int64) Claim
 func (d *Table) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	i, found := d.indexOf(&id) // a list asks about every task
+	i, found := d.indexOf(&id) // find would expand a waiting task's compact slot, and a list asks about every task
 	if !found {
 		return lease{}, 0, false
 	}
@@ -333,7 +359,9 @@ func (d *Table) Overlay(id ledger.TaskID) (l lease, epoch uint64, ok bool) {
 	return l, s.epoch, l.Agent != ""
 }
 
-// Lost returns commands that expire all of an agent's leases.
+// Lost returns the commands that expire a lost agent's leases, both of tasks that it was given and of those that
+// it has declared in order to perform them itself (actors). It skips those whose result is being committed, and unproven
+// ones: the holder may have released them under the previous leader, so they must not use an attempt.
 func (d *Table) Lost(agent string) []ledger.Command {
 	d.mu.Lock()
 	defer d.mu.Unlock()
