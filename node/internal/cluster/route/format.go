@@ -237,21 +237,3 @@ func (n *Router) RequireFormat(ctx context.Context, format uint8, feature string
 		return problem.UpgradeNotFinished(feature)
 	}
 }
-
-// admitRetry rejects the retry of an effect that a lost history can have performed, until the shard has the format
-// that verifies it first.
-func (n *Router) admitRetry(id ledger.TaskID) error {
-	m := n.TaskShard(id.Shard())
-	if m == nil || n.FormatOf(id.Shard()) >= ledger.Format4 {
-		return nil
-	}
-	var lostUntil int64
-	m.View(func(t *task.Tasks) { lostUntil = t.LostUntilMillis() })
-	t, found, err := m.Peek(id)
-	if !found || t.Spec.Guarantee != ledger.ExactlyOnce || t.CreatedMillis > lostUntil {
-		return err
-	}
-	e := problem.UpgradeNotFinished("")
-	e.Detail, e.Retry = "the effect may have run in lost history, and verifying that needs ledger format 4", api.RetryNo
-	return e.WithHint("finish the upgrade, with `quorate cluster format --release` if the format is held, and retry the task again")
-}

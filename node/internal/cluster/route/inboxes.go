@@ -1,12 +1,6 @@
 package route
 
-import (
-	"sync/atomic"
-
-	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/ledger/task"
-	"github.com/quorate/quorate/node/internal/problem"
-)
+import "sync/atomic"
 
 // Inboxes exposes a replica's message activity without locking its state.
 type Inboxes struct {
@@ -21,16 +15,4 @@ func (m *TaskMachine) noteInboxes() []string {
 		m.Inboxes.Ends.Store(ends)
 	}
 	return m.Mu.Tasks.TakeMailNews()
-}
-
-// admitMessage rejects a message to a full inbox before it is proposed.
-func (n *Router) admitMessage(shard uint32, c *task.MessageSend) (err error) {
-	if m := n.TaskShard(shard); m != nil {
-		m.View(func(t *task.Tasks) {
-			if o := t.MailboxRoom(c); o.Code != ledger.OK {
-				err = problem.RefusedMessage(o)
-			}
-		})
-	}
-	return err
 }
