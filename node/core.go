@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/cluster/bootstrap"
 	"github.com/quorate/quorate/node/internal/cluster/fleet"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/keyring"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/lineage"
@@ -177,6 +178,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	if c, _ := cfg.spans(); c != nil { // validated
 		n.spans = telemetry.New(r, n.audit, c)
 	}
+	keyowner.Register(r)
 	n.keys = keyring.New(r, cfg.ring)
 	n.resources = resource.NewStore(r, cfg.ring)
 	n.fleets = fleet.New(r, n.resources)

@@ -369,3 +369,12 @@ func (n *Router) Refused(shard uint32, id ledger.TaskID, agent string, epoch uin
 	c := &task.Refused{ID: id, Agent: agent, Epoch: epoch, Verb: verb, Code: ledger.StaleLease}
 	n.Store.Propose(shard, []raftstore.Proposal{{Command: c.Append(nil), Async: true, Done: func(raftstore.Result) {}}})
 }
+
+// rejectMoved turns the outcome [ledger.Moved] into an error, so that no caller takes it for a decision about the key.
+func rejectMoved(results []CommandResult) {
+	for i := range results {
+		if results[i].Outcome.Code == ledger.Moved {
+			results[i].Err = problem.KeyMoved()
+		}
+	}
+}

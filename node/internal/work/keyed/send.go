@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -50,7 +51,7 @@ func (s *Service) SendMany(ctx context.Context, in api.KeyedBatch) (out api.Keye
 			position[m] = i
 		}
 	}
-	s.router.Reroute(ctx, func() bool {
+	keyowner.Reroute(ctx, s.router, func() bool {
 		s.assignShards(ctx, pending)
 		failures := s.readClasses(ctx, pending)
 		pending = slices.DeleteFunc(pending, func(m *tasks.Message) bool {

@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -87,7 +88,7 @@ func (s *Service) atOwner(ctx context.Context, in api.KeyRef, operation func(que
 	if err != nil {
 		return err
 	}
-	s.router.Reroute(ctx, func() bool {
+	keyowner.Reroute(ctx, s.router, func() bool {
 		err = operation(query{Shard: s.locate(ctx, ref), Key: ref})
 		return moved(err)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/tasks"
@@ -132,7 +133,7 @@ func (s *Service) keyHolderHere(ctx context.Context, q keyQuery) (keyHolder, err
 // findKeyHolder answers a query. A replica that has the carrier also has the copies of all tasks that the origin had
 // forgotten by then, so a key that is free there needs no barrier.
 func (e *end) findKeyHolder(ctx context.Context, carrier string, q keyQuery) (keyHolder, error) {
-	owners := e.r.FindOwners(ctx, 1, func(int) (string, string) { return q.Fleet, q.Key })
+	owners := keyowner.Find(ctx, e.r, 1, func(int) (string, string) { return q.Fleet, q.Key })
 	q.Shard = owners.Of(q.Fleet, q.Key)
 	id, _ := ledger.ParseTaskID(carrier) // no replica has the zero ID
 	if m := e.r.TaskShard(q.Shard); m != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -391,7 +392,7 @@ func (a *adoption) freeKey(ctx context.Context, t *api.TaskSpec, given bool, los
 
 // taskWithKey returns the task that has the key of t, or zero.
 func (s *Service) taskWithKey(ctx context.Context, t *api.TaskSpec) (id ledger.TaskID, err error) {
-	err = s.AtKeyOwner(ctx, t.FleetID, t.IdempotencyKey, func(shard uint32) error {
+	err = keyowner.At(ctx, s.Router, t.FleetID, t.IdempotencyKey, func(shard uint32) error {
 		found := s.Do(ctx, shard, []ledger.Command{&task.Recall{Fleet: t.FleetID, Key: t.IdempotencyKey}})[0]
 		id = found.Outcome.ID
 		return found.Err

@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -21,7 +22,7 @@ import (
 func (n *Tasks) Declare(ctx context.Context, list []api.ActionRequest) ([]api.ActionVerdict, error) {
 	mayWait := len(list) == 1
 	verdicts, err := n.declareOnce(ctx, list, mayWait)
-	n.Reroute(ctx, func() bool { return n.redeclareMoved(ctx, list, verdicts, mayWait) })
+	keyowner.Reroute(ctx, n.Router, func() bool { return n.redeclareMoved(ctx, list, verdicts, mayWait) })
 	return verdicts, err
 }
 
@@ -51,7 +52,7 @@ func (n *Tasks) declareOnce(ctx context.Context, list []api.ActionRequest, mayWa
 	if err != nil {
 		return nil, err
 	}
-	b.owners = n.FindOwners(ctx, len(list), func(i int) (string, string) { return list[i].FleetID, list[i].IdempotencyKey })
+	b.owners = keyowner.Find(ctx, n.Router, len(list), func(i int) (string, string) { return list[i].FleetID, list[i].IdempotencyKey })
 	if err := n.FreshControl(ctx); err != nil { // this node alone evaluates the rules for an action that starts at once
 		return nil, err
 	}

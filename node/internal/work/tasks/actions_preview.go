@@ -5,6 +5,7 @@ import (
 
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -24,7 +25,7 @@ func (n *Tasks) ApprovalsFor(ctx context.Context, a *api.ActionRequest) (int, *a
 	if err != nil {
 		return 0, problem.From(err)
 	}
-	b.owners = n.FindOwners(ctx, 1, func(int) (string, string) { return a.FleetID, a.IdempotencyKey })
+	b.owners = keyowner.Find(ctx, n.Router, 1, func(int) (string, string) { return a.FleetID, a.IdempotencyKey })
 	b.keyless = 1 // anyShard would take a turn from the declaration
 	c, _, refusal := n.declareCommand(ctx, &b, a, 0)
 	if refusal != nil {

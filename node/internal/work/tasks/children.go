@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -38,7 +39,7 @@ func rejectsChild(e *api.Error) bool {
 // creates them under the parent's lease. If a new child is malformed, it returns its index without calling commit.
 // salted says that the parent's digests are salted; those of its children then are too.
 func (n *Tasks) SubmitChildren(ctx context.Context, specs []api.TaskSpec, salted bool, commit func([]Child) error) (malformed int, err error) {
-	n.Reroute(ctx, func() bool {
+	keyowner.Reroute(ctx, n.Router, func() bool {
 		malformed, err = n.submitChildrenOnce(ctx, specs, salted, func(children []Child) error {
 			if slices.ContainsFunc(children, func(c Child) bool { return problem.IsKeyMoved(c.Error) }) {
 				return problem.KeyMoved()
@@ -119,7 +120,7 @@ func (n *Tasks) SubmitChildrenOfMany(ctx context.Context, requests []ChildReques
 	if err != nil {
 		return
 	}
-	b.owners = n.FindOwners(ctx, len(requests), func(i int) (string, string) { return requests[i].Spec.FleetID, requests[i].Spec.IdempotencyKey })
+	b.owners = keyowner.Find(ctx, n.Router, len(requests), func(i int) (string, string) { return requests[i].Spec.FleetID, requests[i].Spec.IdempotencyKey })
 	b.child = true
 	b.traceparent = ""
 	children := make([]Child, len(requests))

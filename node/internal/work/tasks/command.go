@@ -7,7 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -17,7 +17,7 @@ import (
 type builder struct {
 	by                      string
 	now                     int64
-	owners                  route.KeyOwners // the shards of tasks with an idempotency key
+	owners                  keyowner.Owners // the shards of tasks with an idempotency key
 	keyless                 uint32          // the shard of tasks without an idempotency key
 	pinned                  bool            // keyless also overrides a task's affinity
 	serial                  uint64          // of the first task's ID
@@ -52,8 +52,8 @@ func (b *builder) taskID(shard uint32, i int) ledger.TaskID {
 }
 
 // ownersOf routes the idempotency keys of a request.
-func (n *Tasks) ownersOf(ctx context.Context, specs []api.TaskSpec) route.KeyOwners {
-	return n.FindOwners(ctx, len(specs), func(i int) (string, string) { return specs[i].FleetID, specs[i].IdempotencyKey })
+func (n *Tasks) ownersOf(ctx context.Context, specs []api.TaskSpec) keyowner.Owners {
+	return keyowner.Find(ctx, n.Router, len(specs), func(i int) (string, string) { return specs[i].FleetID, specs[i].IdempotencyKey })
 }
 
 func (n *Tasks) shardOf(b *builder, task *task.Spec) uint32 {

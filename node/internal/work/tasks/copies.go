@@ -8,6 +8,7 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -95,7 +96,7 @@ func isFailedCopy(state ledger.State, createdByStep bool, submitter string) bool
 // ByKey returns the task that has an idempotency key, also if only its tombstone is left, or nil.
 func ByKey(ctx context.Context, n *Tasks, fleet, key string) (*api.Task, error) {
 	var found ledger.Outcome
-	err := n.AtKeyOwner(ctx, fleet, key, func(shard uint32) error {
+	err := keyowner.At(ctx, n.Router, fleet, key, func(shard uint32) error {
 		a := n.Do(ctx, shard, []ledger.Command{&task.Recall{Fleet: fleet, Key: key}})[0]
 		if found = a.Outcome; a.Err == nil && found.Code == ledger.Moved {
 			return problem.KeyMoved()

@@ -11,6 +11,7 @@ import (
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/rules"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -95,7 +96,7 @@ func RepeatsChild(ctx context.Context, n *Tasks, s api.TaskSpec, stored *api.Tas
 	if err != nil {
 		return false, err
 	}
-	b.owners = n.FindOwners(ctx, 1, func(int) (string, string) { return s.FleetID, s.IdempotencyKey })
+	b.owners = keyowner.Find(ctx, n.Router, 1, func(int) (string, string) { return s.FleetID, s.IdempotencyKey })
 	b.child = true
 	s.Deadline = nil
 	c, _, _ := n.checkedCommand(ctx, &b, new(task.Submit), &s, 0, nil) // rules apply only to new tasks
@@ -323,7 +324,7 @@ func (n *Tasks) listByKey(ctx context.Context, f api.TaskFilter, hidden []string
 	key := f.IdempotencyKey
 	for _, scope := range append([]string{""}, n.keyScopes(f.FleetID)[f.FleetID]...) { // the fleet's own task, or else a link's copy
 		f.IdempotencyKey = scope + key
-		err := n.AtKeyOwner(ctx, f.FleetID, f.IdempotencyKey, func(shard uint32) error {
+		err := keyowner.At(ctx, n.Router, f.FleetID, f.IdempotencyKey, func(shard uint32) error {
 			a, err := n.listShard(ctx, route.MethodTasks, listRequest{Shard: shard, Filter: f, Hidden: hidden})
 			page.Tasks = append(page.Tasks, a.Tasks...)
 			return err

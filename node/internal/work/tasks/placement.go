@@ -28,6 +28,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/keyowner"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
 )
@@ -71,7 +72,7 @@ func (p *placement) place(ctx context.Context, completed []api.TaskSpec) (err er
 func (p *placement) relocate(ctx context.Context, round []unplacedTask) (next []unplacedTask) {
 	leaving := map[uint32][]unplacedTask{}
 	for _, t := range round {
-		if problem.IsKeyMoved(p.verdicts[t.index].Error) && t.reroutes <= route.MaxReroutes {
+		if problem.IsKeyMoved(p.verdicts[t.index].Error) && t.reroutes <= keyowner.MaxReroutes {
 			t.reroutes++
 			next = append(next, t)
 		} else if full, ok := p.shardToLeave(&t); ok {
