@@ -25,6 +25,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/peer"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/upgrade"
 	"github.com/quorate/quorate/node/internal/collab/election"
 	"github.com/quorate/quorate/node/internal/collab/message"
 	"github.com/quorate/quorate/node/internal/collab/pitfall"
@@ -65,6 +66,7 @@ import (
 // state. Node delegates its operations to them.
 type core struct {
 	health  *health.Health
+	formats *upgrade.Negotiator
 	members *members.Members
 	backups *backups.Service
 	agents  *agents.Agents
@@ -161,7 +163,7 @@ func newCore(cfg Config, id bootstrap.Identity, peers *peer.Transport, self remo
 			store.Close()
 			return nil, err
 		}
-		n.MarkBootstrapped()
+		n.formats.MarkBootstrapped()
 	}
 	n.health.RegisterMetrics()
 	return n, nil
@@ -179,6 +181,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 		n.spans = telemetry.New(r, n.audit, c)
 	}
 	keyowner.Register(r)
+	n.formats = upgrade.New(r)
 	n.keys = keyring.New(r, cfg.ring)
 	n.resources = resource.NewStore(r, cfg.ring)
 	n.fleets = fleet.New(r, n.resources)
@@ -188,7 +191,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 
 	n.trust = trust.New(r)
 	n.ids = identity.New(r, n.fleets)
-	n.directory = directory.New(r, n.resources, n.fleets, n.trust, n.ids.Claim, weights)
+	n.directory = directory.New(r, n.formats, n.resources, n.fleets, n.trust, n.ids.Claim, weights)
 	n.eligibility = eligibility.New(r, n.fleets, n.trust, n.directory.Agent, cfg.AutoApprove)
 	n.rules = rules.New(r, n.fleets, n.eligibility, cfg.Policy)
 	n.rules.DeriveKey = n.directory.DeriveKey
@@ -227,7 +230,7 @@ func (n *core) createServices(cfg Config, self remote.Cluster) (err error) {
 	n.proxy = proxy.New(r, n.fleets, n.secrets, n.agents, n.tasks, n.directory.DeriveKey, n.audit.Audit, n.spans, proxyConfig)
 
 	n.members = members.New(r, n.audit, n.agents.Dispatcher.Depths)
-	n.health = health.New(r, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.directory.Tracker, n.handoffs, n.sites, n.members, cfg.certificate, &n.meter.Streaks)
+	n.health = health.New(r, n.formats, n.fleets, n.audit, n.tasks, n.steps, n.limits, n.reserve, n.eligibility, n.agents, n.directory.Tracker, n.handoffs, n.sites, n.members, cfg.certificate, &n.meter.Streaks)
 	describer, _ := self.(backups.Node) // nil in a sandbox
 	n.backups = backups.New(r, n.resources, describer, cfg.backupSchedule(), n.trust.Flush)
 	listServices(n, cfg)
@@ -285,7 +288,7 @@ func listServices(n *core, cfg Config) {
 	n.services = []any{n.agents, n.directory, n.eligibility, n.trust, n.resources, n.fleets, n.agents.Tenants, n.tasks, n.steps,
 		n.audit, n.members, n.tokenService, n.keys, n.secrets, n.proxy, n.webhooks,
 		n.remote, n.limits, n.handoffs, n.reserve, n.pitfalls, n.messages, n.leaders, n.rules, n.quality, n.blueprints, n.ids, n.registry,
-		n.certificates, n.health, n.backups, n.sites}
+		n.certificates, n.health, n.backups, n.sites, n.formats}
 	n.services = append(n.services, n.streams, n.keyed, n.files, n.tasks.Quotas, n.tasks.Declarations, prune.New(n.Router, n.tasks, n.audit, n.health.MeasureDisk))
 	n.services = append(n.services, schedule.New(n.Router, n.resources, n.fleets, n.tasks))
 	n.services = append(n.services, &apply.Service{Sandbox: sandboxOf(n.Router, cfg)}, offboard.New(n.Router, n.resources, n.fleets, n.tasks, n.steps, n.sites, n.audit))
@@ -370,7 +373,7 @@ func (n *core) onLead(shard uint32, term uint64) {
 	n.LogLeader(shard, n.ID.RaftID)
 	n.Background(func() { // in this order: the newest ledger format implies the newest audit format
 		n.audit.RaiseAuditFormat(shard)
-		n.RaiseFormat(shard)
+		n.formats.RaiseFormat(shard)
 	})
 	n.AnnounceLeaderships()
 	n.reserve.Changed(shard)

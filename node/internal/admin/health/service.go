@@ -10,6 +10,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/pki"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/cluster/streak"
+	"github.com/quorate/quorate/node/internal/cluster/upgrade"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/work/agents"
 	"github.com/quorate/quorate/node/internal/work/directory"
@@ -23,6 +24,7 @@ import (
 // Health reports the state of this node, the cluster and individual tasks.
 type Health struct {
 	*route.Router
+	formats     *upgrade.Negotiator
 	audit       *audit.Audit
 	tasks       *tasks.Tasks
 	steps       *steps.Service
@@ -56,10 +58,10 @@ type Checker interface {
 }
 
 // New returns a Health that reads from the given services.
-func New(r *route.Router, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service, locks Reservations,
+func New(r *route.Router, formats *upgrade.Negotiator, fleets *fleet.Service, logs *audit.Audit, t *tasks.Tasks, s *steps.Service, limits *limit.Service, locks Reservations,
 	e *eligibility.Service, a *agents.Agents, tracker *directory.Tracker, h *handoff.Handoffs, links *sites.Service, m *members.Members,
 	certificate *pki.Server, streaks *streak.Recorder) *Health {
-	n := &Health{Router: r, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, locks: locks,
+	n := &Health{Router: r, formats: formats, fleets: fleets, audit: logs, tasks: t, steps: s, limits: limits, locks: locks,
 		eligibility: e, agents: a, tracker: tracker, handoffs: h, sites: links, members: m, certificate: certificate, streaks: streaks}
 	n.registerRPCs()
 	return n

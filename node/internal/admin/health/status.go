@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/cluster/streak"
+	"github.com/quorate/quorate/node/internal/cluster/upgrade"
 	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -30,14 +31,14 @@ func ShardName(s uint32) string { return strconv.FormatUint(uint64(s), 10) }
 
 // stats is one node's contribution to the cluster status.
 type stats struct {
-	NodeID   string              `json:"node_id"`
-	Version  string              `json:"version"`
-	Sessions int                 `json:"sessions"`
-	Led      []api.ShardStatus   `json:"led"`
-	Disk     api.DiskStatus      `json:"disk"`
-	Steals   api.Steals          `json:"steals"`
-	Formats  route.FormatSupport `json:"formats"`
-	Voters   map[uint32][]uint64 `json:"voters,omitempty"` // by shard, sorted, as this node has applied them; nil from older releases
+	NodeID   string                `json:"node_id"`
+	Version  string                `json:"version"`
+	Sessions int                   `json:"sessions"`
+	Led      []api.ShardStatus     `json:"led"`
+	Disk     api.DiskStatus        `json:"disk"`
+	Steals   api.Steals            `json:"steals"`
+	Formats  upgrade.FormatSupport `json:"formats"`
+	Voters   map[uint32][]uint64   `json:"voters,omitempty"` // by shard, sorted, as this node has applied them; nil from older releases
 
 	CertificateExpiresAt *time.Time `json:"certificate_expires_at,omitempty"`
 
@@ -88,7 +89,7 @@ func (c *stateCounts) overlay(leases map[string]*lease.TableCounts) {
 func (n *Health) nodeStats() stats {
 	s := stats{NodeID: n.ID.NodeID, Version: n.Cfg.Version, taskCounts: newTaskCounts(), Shards: map[uint32]taskCounts{}, Disk: n.diskStatus()}
 	s.CertificateExpiresAt = n.certificate.Expiry()
-	s.Formats = n.FormatSupport()
+	s.Formats = n.formats.FormatSupport()
 	s.Voters = map[uint32][]uint64{}
 	for _, st := range n.Store.Status() {
 		s.Voters[st.Shard] = slices.Sorted(slices.Values(st.Voters))
@@ -329,7 +330,7 @@ func (n *Health) Ready() error {
 			return n.NoLeader(shard)
 		}
 	}
-	if n.Bootstrapping() {
+	if n.formats.Bootstrapping() {
 		return problem.NotFormed("the shards are being upgraded to this release's format")
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/upgrade"
 	"github.com/quorate/quorate/node/internal/ops"
 )
 
@@ -27,7 +28,7 @@ var (
 	_ = ops.Declare(Ops, "set_growth", "PUT /v1/cluster/growth", "Limit the number of task shards that the cluster grows to. GET /v1/cluster shows the setting and the progress.",
 		ops.Operate, ops.ClusterWide, (*Members).SetGrowth, ops.Client("SetGrowth"))
 	_ = ops.Declare(Ops, "release_format", "POST /v1/cluster/format/release", "Adopt the newest ledger format despite --hold-format. This cannot be undone.",
-		ops.Operate, ops.ClusterWide, ops.NoInput((*Members).ReleaseFormat), ops.Client("ReleaseFormat"))
+		ops.Operate, ops.ClusterWide, ops.NoInput((*upgrade.Negotiator).ReleaseFormat), ops.Client("ReleaseFormat"))
 	_ = ops.Declare(Ops, "promote_node", "POST /v1/nodes/{id}/promote", "Promote a caught-up joining node to a full member, or end a drain or maintenance.",
 		ops.Operate, ops.ClusterWide, (*Members).PromoteNode)
 	_ = ops.Declare(Ops, "maintain_node", "POST /v1/nodes/{id}/maintenance", "Put a node in maintenance. Its replicas are not moved, however long it is down.",

@@ -130,7 +130,6 @@ func (n *Router) registerHandlers() {
 		}
 		return n.journalHere(uint32(shard))
 	})
-	Handle(n, MethodFormats, n.formatsHere)
 	Handle(n, MethodCatchUp, n.catchUpHere)
 	n.OnNotice(NotifyLeads, n.handleLeaderships)
 }

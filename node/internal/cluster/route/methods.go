@@ -63,7 +63,7 @@ const (
 	MethodStreamRead   Method = 129 // the next events of a stream, for a node without a replica
 	MethodFileRead     Method = 133 // a file's description and one of its parts
 
-	MethodFormats      Method = 130 // a node's newest supported ledger format, and those of the shards it leads (format.go)
+	MethodFormats      Method = 130 // a node's newest supported ledger format, and those of the shards it leads (package upgrade)
 	MethodDerived      Method = 45  // list the tasks that were created from a task
 	MethodRetryPlan    Method = 134 // what a retry would do to a task's steps
 	MethodShardTime    Method = 177 // a shard's ledger time, as the cutoff of a bulk operation

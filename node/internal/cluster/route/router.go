@@ -59,7 +59,6 @@ type Router struct {
 	Draining    atomic.Bool
 	CannotPrune atomic.Bool   // disk space is short, and the disk policy prune has nothing more to delete
 	CannotTrim  atomic.Bool   // the headroom is short, and no completed task has an input or steps to delete
-	founded     time.Time     // when this process bootstrapped the cluster; zero if it did not
 	Leaving     chan struct{} // closed when draining starts
 
 	clockAhead   int64                     // the clock's offset at the last CheckClock

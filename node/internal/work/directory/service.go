@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/resource"
 	"github.com/quorate/quorate/node/internal/cluster/route"
+	"github.com/quorate/quorate/node/internal/cluster/upgrade"
 	"github.com/quorate/quorate/node/internal/policy/trust"
 )
 
@@ -15,6 +16,7 @@ type Directory struct {
 	*route.Router
 	Tracker *Tracker
 
+	formats     *upgrade.Negotiator
 	fleets      *fleet.Service
 	scores      *trust.Service
 	claimID     func(ctx context.Context, agent, fleet string) error
@@ -26,8 +28,9 @@ type Directory struct {
 
 // New returns a Directory that ranks listed agents with the given weights. claimID records the fleet, if any,
 // that owns the ID of an agent that is about to register.
-func New(r *route.Router, store *resource.Store, fleets *fleet.Service, scores *trust.Service, claimID func(ctx context.Context, agent, fleet string) error, weights lease.RankWeights) *Directory {
-	n := &Directory{Router: r, Tracker: newTracker(r.NowMillis), fleets: fleets, scores: scores, claimID: claimID,
+func New(r *route.Router, formats *upgrade.Negotiator, store *resource.Store, fleets *fleet.Service, scores *trust.Service,
+	claimID func(ctx context.Context, agent, fleet string) error, weights lease.RankWeights) *Directory {
+	n := &Directory{Router: r, Tracker: newTracker(r.NowMillis), formats: formats, fleets: fleets, scores: scores, claimID: claimID,
 		versionKeys: resource.NewKind[versionKey](store, "version-key"), weights: weights}
 	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
 	route.Handle(r, route.MethodEvidence, n.evidenceHere)

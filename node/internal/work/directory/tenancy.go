@@ -62,7 +62,7 @@ func (n *Directory) Stamp(ctx context.Context, m *api.Manifest) error {
 // already has a record.
 func (n *Directory) stampDeployment(ctx context.Context, c *api.Caller, m *api.Manifest) {
 	m.Deployment, m.RegisteredBy = "", ""
-	if n.Bootstrapping() && m.Name != "" {
+	if n.formats.Bootstrapping() && m.Name != "" {
 		_ = n.RequireFormat(ctx, ledger.Format4, "deployments") // checked below
 	}
 	if n.FormatOf(spec.ControlShard) < ledger.Format4 {

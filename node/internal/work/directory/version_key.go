@@ -31,7 +31,7 @@ func (n *Directory) keyVersion(ctx context.Context, m *api.Manifest) error {
 	if !ok {
 		return nil
 	}
-	if n.Bootstrapping() {
+	if n.formats.Bootstrapping() {
 		_ = n.RequireFormat(ctx, ledger.Format3, "agent versions") // checked below
 	}
 	if n.FormatOf(spec.ControlShard) < ledger.Format3 { // there is nowhere to store the key yet
