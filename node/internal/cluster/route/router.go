@@ -22,8 +22,8 @@ import (
 	"github.com/quorate/quorate/sched"
 )
 
-// Router routes commands and reads to the shard that owns the data. Higher-level services embed it
-// and share its fields.
+// Router routes commands and reads to the shard that owns the data. Higher-level services
+// share its fields.
 type Router struct {
 	Cfg *Settings
 	ID  bootstrap.Identity
