@@ -137,7 +137,7 @@ func (x *Certify) validate() string {
 func (c *Control) certify(x *Certify) shard.Outcome {
 	next, o := c.newCertificate(x)
 	if next != nil {
-		c.issue(next, "", x.Passed)
+		c.issue(next, nil, x.Passed)
 	}
 	return o
 }
@@ -163,13 +163,15 @@ func (c *Control) newCertificate(x *Certify) (*Certificate, shard.Outcome) {
 }
 
 // issue stores and records a certificate. Package proof parses the record's detail and evidence.
-func (c *Control) issue(x *Certificate, forVersion, evidence string) {
-	detail := fmt.Sprintf("%s until %d%s", x.Tier, x.EndMillis, forVersion)
-	if x.Model != "" {
-		detail += " with model " + x.Model
+// version is nil unless the certificate is bound to one.
+func (c *Control) issue(x *Certificate, version *string, evidence string) {
+	detail := wire.CertificateDetail{Tier: x.Tier.String(), EndMillis: x.EndMillis, Model: x.Model}
+	if version != nil {
+		detail.ForVersion = true
+		detail.Version = *version
 	}
 	c.record(shard.Record{Verb: shard.VerbCertify, Agent: x.Agent, Actor: x.By, RequestDigest: x.Can, ResultDigest: x.Evidence, ParamsDigest: x.Key,
-		Evidence: evidence, Detail: c.journal.RecordText(detail)})
+		Evidence: evidence, Detail: c.journal.RecordText(detail.String())})
 	x.Record = c.journal.Head.Seq
 	c.putCertificate(x)
 }
@@ -361,7 +363,7 @@ func (c *Control) certifyVersion(x *CertifyVersion) shard.Outcome {
 	if c.journal.Rules >= shard.Format5 {
 		c.resetWrongAnswers(x.Agent, version, x.Eval.Capability)
 	}
-	c.issue(next, " for version "+version, recordedResults(next))
+	c.issue(next, &version, recordedResults(next))
 	return shard.Outcome{}
 }
 

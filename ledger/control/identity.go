@@ -140,7 +140,7 @@ func (c *Control) identityState(x *IdentityState) shard.Outcome {
 		return shard.Outcome{Code: shard.BadState, Detail: fmt.Sprintf("agent %s was revoked, which is permanent", x.Agent)}
 	}
 	next.Status, next.Reason, next.By = x.Status, wire.Cut(x.Reason, wire.MaxDetailBytes), x.By
-	o := c.changeIdentity(&next, shard.VerbIdentityState, next.Status.String()+": "+x.Reason)
+	o := c.changeIdentity(&next, shard.VerbIdentityState, wire.IdentityStateDetail(next.Status.String(), x.Reason))
 	if x.Status != IdentityActive {
 		c.agentDeregister(&AgentDeregister{ID: x.Agent})
 	}

@@ -185,7 +185,7 @@ func (c *Control) resourceDelete(x *ResourceDelete) shard.Outcome {
 
 func (c *Control) recordResource(verb string, x *Resource, by, note string) {
 	c.record(shard.Record{Verb: verb, Actor: by, Fleet: x.Fleet, Epoch: x.Revision, ResultDigest: wire.Digest(x.JSON), Pack: pinnedPacks(x),
-		Detail: wire.Cut(c.journal.RecordText(x.Kind+"/"+x.Name+note), wire.MaxDetailBytes)})
+		Detail: wire.Cut(c.journal.RecordText(wire.ResourceDetail(x.Kind, x.Name)+note), wire.MaxDetailBytes)})
 }
 
 // ScheduleResource is the kind of the resources that define cron schedules. Submitters write them, so they have

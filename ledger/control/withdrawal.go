@@ -61,7 +61,7 @@ func (c *Control) certificateRestore(x *CertificateRestore) shard.Outcome {
 		return shard.Outcome{Code: shard.NotDue, Detail: "the certificate or its agent has changed"}
 	}
 	next.Lost, next.By = "", wire.Cut(x.By, wire.MaxNameBytes)
-	c.issue(&next, " for version "+next.Tested.Version, recordedResults(&next))
+	c.issue(&next, &next.Tested.Version, recordedResults(&next))
 	if a != nil {
 		c.followVersion(a.ID, a.Manifest)
 	}

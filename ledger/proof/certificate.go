@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/internal/wire"
 )
 
 // Certificate is an agent certification, as stated in an audit record.
@@ -36,8 +37,9 @@ func CertificateOf(r *ledger.Record) (c Certificate, ok bool) {
 		return c, false
 	}
 	passed, evals, _ := strings.Cut(r.Evidence, "\n")
-	c = Certificate{Agent: r.Agent, Passed: strings.Fields(passed), Evidence: r.ResultDigest}
-	if n, _ := fmt.Sscanf(r.Detail, "%s until %d for version %s", &c.Tier, &c.EndMillis, &c.Version); n < 2 {
+	detail, ok := wire.ParseCertificateDetail(r.Detail)
+	c = Certificate{Agent: r.Agent, Tier: detail.Tier, Passed: strings.Fields(passed), Evidence: r.ResultDigest, EndMillis: detail.EndMillis, Version: detail.Version}
+	if !ok {
 		return c, false
 	}
 	for line := range strings.Lines(evals) {
@@ -51,7 +53,7 @@ func CertificateOf(r *ledger.Record) (c Certificate, ok bool) {
 		}
 		c.Evals = append(c.Evals, e)
 	}
-	_, c.Model, _ = strings.Cut(r.Detail, " with model ")
+	c.Model = detail.Model
 	return c, true
 }
 

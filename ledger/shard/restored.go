@@ -53,6 +53,5 @@ func (r *Record) LostSince() (millis int64, ok bool) {
 	if r.Verb != VerbClusterRestored || !r.Task.IsZero() {
 		return 0, false
 	}
-	_, _ = fmt.Sscanf(r.Detail, wire.LossDetail, &millis) // before format 4, the record has no time
-	return millis, true
+	return wire.ParseLossDetail(r.Detail), true
 }

@@ -3,10 +3,8 @@ package task
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -235,18 +233,11 @@ func SaltedDigest(salt [16]byte, d [32]byte) [32]byte {
 	return sha256.Sum256(append(salt[:], d[:]...))
 }
 
-var errorDigest = regexp.MustCompile(`error sha256:[0-9a-f]{64}`)
-
 // saltedRecord returns a copy of a record with salted digests.
 func saltedRecord(r *shard.Record, salt [16]byte) *shard.Record {
 	x := *r
 	x.RequestDigest, x.ResultDigest, x.ParamsDigest = SaltedDigest(salt, x.RequestDigest), SaltedDigest(salt, x.ResultDigest), SaltedDigest(salt, x.ParamsDigest)
-	x.Detail = errorDigest.ReplaceAllStringFunc(x.Detail, func(s string) string {
-		label, digits, _ := strings.Cut(s, ":")
-		d, _ := hex.DecodeString(digits) // the pattern admits only hexadecimal digits
-		sum := SaltedDigest(salt, [32]byte(d))
-		return label + ":" + hex.EncodeToString(sum[:])
-	})
+	x.Detail = wire.ReplaceErrorDigests(x.Detail, func(d [32]byte) [32]byte { return SaltedDigest(salt, d) })
 	return &x
 }
 

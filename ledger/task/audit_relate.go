@@ -2,7 +2,6 @@ package task
 
 import (
 	"crypto/sha256"
-	"encoding/hex"
 
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -50,6 +49,5 @@ func (t *Tasks) errorDetail(text string) string {
 	case text == "":
 		return ""
 	}
-	h := sha256.Sum256([]byte(text))
-	return "error sha256:" + hex.EncodeToString(h[:])
+	return wire.ErrorDigestDetail(sha256.Sum256([]byte(text)))
 }

@@ -135,7 +135,7 @@ func (t *Tasks) judged(c *Judged) shard.Outcome {
 		StartedMillis: c.StartedMillis, StolenFrom: wire.Cut(c.StolenFrom, wire.MaxNameBytes), ResultDigest: wire.Digest(c.Result), Detail: wire.Cut("passed "+c.By, wire.MaxDetailBytes)}
 	switch {
 	case !c.Passed:
-		t.rec.Verb, t.rec.Detail = shard.VerbFail, wire.Cut("refused by "+c.By+", "+t.errorDetail(c.Reason), wire.MaxDetailBytes)
+		t.rec.Verb, t.rec.Detail = shard.VerbFail, wire.Cut(wire.RefusalDetail(c.By, t.errorDetail(c.Reason)), wire.MaxDetailBytes)
 		if e.guarantee != shard.ExactlyOnce {
 			t.endAttempt(e, c.Agent, c.Epoch, endFailed)
 		}
@@ -259,7 +259,7 @@ func (t *Tasks) checkFinished(v *entry) {
 		return
 	}
 	t.annotateEvent(v.id, SaidNo)
-	t.rec.Detail = wire.Cut("refused by "+v.id.String()+", "+t.errorDetail(reason), wire.MaxDetailBytes)
+	t.rec.Detail = wire.Cut(wire.RefusalDetail(v.id.String(), t.errorDetail(reason)), wire.MaxDetailBytes)
 	if e.guarantee != shard.ExactlyOnce {
 		e.ended = endFailed
 	}

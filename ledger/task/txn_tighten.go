@@ -155,7 +155,7 @@ func (t *Tasks) judgedVerification(c *JudgedVerification) shard.Outcome {
 	e.notBefore = 0
 	t.rec.Agent, t.rec.Actor = e.agent, c.Agent
 	if !c.Passed {
-		t.rec.Detail = wire.Cut(t.rec.Detail+", refused by "+c.By+", "+t.errorDetail(c.Reason), wire.MaxDetailBytes)
+		t.rec.Detail = wire.Cut(t.rec.Detail+", "+wire.RefusalDetail(c.By, t.errorDetail(c.Reason)), wire.MaxDetailBytes)
 		t.gateFailed(i, e, c.Reason, true)
 		return o
 	}

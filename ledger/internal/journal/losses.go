@@ -48,7 +48,7 @@ func (j *Journal) RecordLoss(c *shard.ClusterRestored, index uint64, from, now i
 		if c.Salvaged() {
 			detail = c.Source
 		}
-		detail = wire.Cut(fmt.Sprintf(wire.LossDetail, from)+detail, wire.MaxDetailBytes)
+		detail = wire.Cut(wire.LossDetail(from, detail), wire.MaxDetailBytes)
 	}
 	j.Write(&shard.Record{Verb: shard.VerbClusterRestored, Index: index, TimeMillis: now, Detail: detail})
 	return shard.Loss{FromMillis: from, ToMillis: now, EpochFloor: c.EpochFloor, Index: index, Seq: j.Head.Seq, Salvaged: c.Salvaged()}

@@ -93,8 +93,6 @@ func RunningSum(prev *[HashSize]byte, body []byte) (sum [HashSize]byte) {
 	return sum
 }
 
-const LossDetail = "history after %d is lost: "
-
 // ProvenanceLists is the number of string lists in an encoded provenance.
 const ProvenanceLists = 5
 

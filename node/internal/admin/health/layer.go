@@ -135,7 +135,7 @@ func (n *Health) refusedByGate(ctx context.Context, t *api.Task) bool {
 			last = page.Records[k-1]
 		}
 	}
-	return strings.HasPrefix(last.Detail, "refused by ")
+	return ledger.IsRefusalDetail(last.Detail)
 }
 
 // cancelledByRule reports whether a rule refused a task that was already queued.

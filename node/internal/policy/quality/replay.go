@@ -92,7 +92,7 @@ func decided(x *api.Record) string {
 		return ""
 	case x.To == ledger.StateCompleted.String():
 		return counted
-	case strings.HasPrefix(x.Detail, "refused by "):
+	case ledger.IsRefusalDetail(x.Detail):
 		return refused
 	}
 	return ""

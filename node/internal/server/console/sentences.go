@@ -137,7 +137,7 @@ var detailPatterns = sync.OnceValue(func() (list []*regexp.Regexp) {
 })
 
 // digested precedes the hash that a record's detail has in place of an error's text.
-const digested = "error sha256:"
+const digested = ledger.ErrorDigestPrefix
 
 // errorCauses maps the hash of each error that a task still has to its innermost error.
 type errorCauses map[string]string

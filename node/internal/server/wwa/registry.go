@@ -2,7 +2,6 @@ package wwa
 
 import (
 	"context"
-	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
@@ -99,7 +98,7 @@ func (f *adapter) auditTrail(ctx context.Context, r *ops.Request, _ none) (any, 
 			case ledger.VerbIdentityRotate:
 				now = "rotating"
 			case ledger.VerbIdentityState:
-				now, _, _ = strings.Cut(x.Detail, ":")
+				now = ledger.IdentityStatusInDetail(x.Detail)
 			}
 			list = append(list, object{"registry_action": x.Verb, "agent_id": x.AgentID, "timestamp": x.Time, "initiated_by": x.Actor, "reason": x.Detail,
 				"previous_status": status, "new_status": now, "hash": x.Hash, "seq": x.Seq})

@@ -27,8 +27,7 @@ var (
 func changesControl(r *ledger.Record) bool {
 	switch r.Verb {
 	case ledger.VerbResourcePut, ledger.VerbResourceDelete:
-		kind, _, _ := strings.Cut(r.Detail, "/")
-		return control.ResourceID{Kind: kind}.Object().Kind() != ""
+		return control.ResourceID{Kind: ledger.ResourceKindInDetail(r.Detail)}.Object().Kind() != ""
 	case ledger.VerbOutletPut, ledger.VerbOutletRemove:
 		return control.ObjectOf(&control.OutletRemove{Name: r.Detail}).Kind() != ""
 	}

@@ -105,7 +105,7 @@ func (h *history) add(r *ledger.Record) {
 	case ledger.VerbFleetBind:
 		x.Text = h.bind(source{fleet: r.Fleet}, r.TimeMillis, r.Detail)
 	case ledger.VerbResourcePut, ledger.VerbResourceDelete:
-		if !strings.HasPrefix(r.Detail, control.FleetResource+"/") {
+		if ledger.ResourceKindInDetail(r.Detail) != control.FleetResource {
 			break
 		}
 		if r.Verb == ledger.VerbResourceDelete {
