@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/policy/compliance"
 )
 
 // The layers of the Agent OSI Model.
@@ -141,7 +141,7 @@ func (n *Health) refusedByGate(ctx context.Context, t *api.Task) bool {
 // cancelledByRule reports whether a rule refused a task that was already queued.
 func (n *Health) cancelledByRule(ctx context.Context, t *api.Task) bool {
 	page, _ := n.audit.Audit(ctx, api.AuditFilter{TaskID: t.TaskID, Verb: ledger.VerbCancel, Shard: -1}) // on error, name no layer
-	return len(page.Records) > 0 && strings.HasPrefix(page.Records[len(page.Records)-1].Actor, "rule ")
+	return len(page.Records) > 0 && compliance.IsRuleActor(page.Records[len(page.Records)-1].Actor)
 }
 
 // layerOfTask returns the layer that has failed or blocks a task, or 0 if the task proceeds normally.

@@ -3,7 +3,6 @@ package compliance
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -32,10 +31,6 @@ type pendingRuling struct {
 // decision about it, unless the task was rejected.
 const maxPending = 10_000
 
-// RecheckPrefix starts a record's detail if the rules were re-evaluated just before the work started. The
-// prefix is stored in the audit log and must not change.
-const RecheckPrefix = "asked again: "
-
 // Ranking is the pseudo pack name in audit records that explain how an agent was chosen for a lease. It
 // cannot collide with a real pack, because pack names are lowercase.
 const Ranking = "Ranking@1"
@@ -54,7 +49,7 @@ func (r *Replayer) Add(x *api.Record) {
 	if x.TaskID == "" || x.From != "" || x.RulePack == Ranking {
 		return
 	}
-	if x.Verb == "compliance" && strings.HasPrefix(x.Detail, RecheckPrefix) {
+	if _, recheck := CutRecheck(x.Detail); recheck && x.Verb == "compliance" {
 		return // the action was already counted at submission
 	}
 	if x.Verb == "compliance" {
@@ -107,7 +102,7 @@ func strictest(x *api.Record) (out Effect) {
 		return Refuse
 	}
 	for e, n := range strictness {
-		if strings.Contains(x.Detail, string(e)+": rule ") && n > strictness[out] {
+		if recordsEffect(x.Detail, e) && n > strictness[out] {
 			out = e
 		}
 	}

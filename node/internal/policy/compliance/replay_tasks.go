@@ -3,7 +3,6 @@ package compliance
 import (
 	"context"
 	"encoding/json"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -54,9 +53,6 @@ func sameRule(a, b *Rule) bool {
 	return errA == nil && errB == nil && string(x) == string(y)
 }
 
-// recordedViolation matches one violation in the detail of a decision's record.
-var recordedViolation = regexp.MustCompile(`(?:^|; )(refuse|require_approval|raise_level): rule (\S+) of (\S+): `)
-
 // wholeDetailBytes is a length below which a record's detail has certainly not been cut.
 const wholeDetailBytes = 1000
 
@@ -75,9 +71,10 @@ func (r *Replayer) reuse(a *pendingRuling) (rest *Pack, kept ReplayResult) {
 	if len(a.detail) >= wholeDetailBytes {
 		same.rules = nil
 	}
-	for _, m := range recordedViolation.FindAllStringSubmatch(a.detail, -1) {
-		if effect := Effect(m[1]); (m[3] != names[i] || slices.Contains(same.rules, m[2])) && strictness[effect] > strictness[kept.Effect] {
-			kept = ReplayResult{Effect: effect, Rule: m[2]}
+	for _, v := range RecordedViolations(a.detail) {
+		stillHolds := v.Pack != names[i] || slices.Contains(same.rules, v.Rule)
+		if stillHolds && strictness[v.Effect] > strictness[kept.Effect] {
+			kept = ReplayResult{Effect: v.Effect, Rule: v.Rule}
 		}
 	}
 	if len(same.rules) == 0 {

@@ -107,7 +107,7 @@ func (n *Rules) BeforeLease(id ledger.TaskID, agent string) (cmds []ledger.Comma
 	case d.Refuse:
 		n.Streaks.Fail(streak.Key{Kind: streak.Submission, Fleet: t.Spec.Fleet, Subject: t.Spec.Action + ":" + t.Spec.Target},
 			streak.Failure{Millis: n.LedgerMillis(), Task: id.String(), Cause: api.ErrorCause("rule " + d.Rule + ": " + d.Message), Final: true})
-		return append(cmds, &task.Cancel{ID: id, By: spec.Truncate("rule "+d.Rule, spec.MaxNameBytes), Reason: spec.Truncate(d.Message, maxReasonBytes)}), true, nil
+		return append(cmds, &task.Cancel{ID: id, By: spec.Truncate(compliance.RuleActor(d.Rule), spec.MaxNameBytes), Reason: spec.Truncate(d.Message, maxReasonBytes)}), true, nil
 	case need > have:
 		c, e := n.hold(&t, need, d.Ruling)
 		if e != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -231,13 +230,6 @@ func ruled(id ledger.TaskID, in *policy.Intent, hash [32]byte, d *compliance.Dec
 	if d.Refused {
 		c.Code = ledger.ComplianceRefused
 	}
-	var says []string
-	for _, v := range d.Violations {
-		says = append(says, fmt.Sprintf("%s: rule %s of %s: %s", v.Effect, v.Rule, v.Pack, v.Message))
-	}
-	if len(says) == 0 {
-		says = []string{fmt.Sprintf("allowed by %d rules", d.Triggered)}
-	}
-	c.Detail, c.Evidence = strings.Join(says, "; "), d.Evidence()
+	c.Detail, c.Evidence = d.RecordDetail(), d.Evidence()
 	return c
 }

@@ -120,26 +120,18 @@ func abbreviates(bare, full string) bool {
 	return strings.HasSuffix(full, " "+bare) && compliance.IsBareArticle(bare)
 }
 
-// violation matches the start of one violation in a decision's record.
-var violation = regexp.MustCompile(`(?:^|; )(refuse|require_approval|raise_level|warn): rule (\S+) of \S+: `)
-
 var effectNames = map[string]string{"refuse": "Refused", "require_approval": "Approval required", "raise_level": "Guarantee raised", "warn": "Warning"}
 
 // decisions returns the lines that describe a decision's record. A later evaluation without violations adds none.
 func decisions(detail string, later bool) (lines []string) {
-	detail = strings.TrimPrefix(detail, compliance.RecheckPrefix)
-	found := violation.FindAllStringSubmatchIndex(detail, -1)
-	for i, m := range found {
-		end := len(detail)
-		if i+1 < len(found) {
-			end = found[i+1][0]
-		}
-		lines = append(lines, fmt.Sprintf("%s by %s: %s", effectNames[detail[m[2]:m[3]]], detail[m[4]:m[5]], detail[m[1]:end]))
+	detail, _ = compliance.CutRecheck(detail)
+	for _, v := range compliance.RecordedViolations(detail) {
+		lines = append(lines, fmt.Sprintf("%s by %s: %s", effectNames[string(v.Effect)], v.Rule, v.Message))
 	}
 	if len(lines) > 0 || later {
 		return lines
 	}
-	return []string{strings.Replace(strings.Replace(detail, "allowed", "Allowed", 1), " 1 rules", " 1 rule", 1)}
+	return []string{compliance.AllowanceSentence(detail)}
 }
 
 // conclude sets the outcome and the findings from the task's last state, which is zero if it was never created.

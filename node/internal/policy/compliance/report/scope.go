@@ -109,7 +109,7 @@ func (s *scope) triggered(name string, r *ledger.Record) bool {
 	}
 	action, target, _ := strings.Cut(r.Capability, ":")
 	// An unrecognised or inherited data class can trigger a rule that the record's own class does not.
-	violated := strings.Contains(r.Detail, " of "+name+": ")
+	violated := compliance.RecordsViolationOf(r.Detail, name)
 	cited := func(citation string) bool { return slices.Contains(r.Regulations, citation) }
 	return violated || p.Selects(action, target, r.Classification) || slices.ContainsFunc(p.Citations(), cited)
 }
