@@ -102,10 +102,17 @@ func (r warningRecorder) warnOfDamage(ctx context.Context) {
 	defer cancel()
 	health, _ := r.Doctor(ctx) // the node also logs the warning
 	for _, check := range health.Checks {
-		if strings.Contains(check.Detail, "omits damaged payloads") {
+		if reportsOmittedPayloads(check) {
 			say(r.con.err, "warning: %s\n", check.Detail)
 		}
 	}
+}
+
+func reportsOmittedPayloads(check api.DoctorCheck) bool {
+	if check.Code == "" { // a node from before format 8 sends only the text
+		return strings.Contains(check.Detail, "omits damaged payloads")
+	}
+	return check.Code == api.CheckCodeBackupOmitsPayloads
 }
 
 func (c *backupCreateCmd) Run(ctx context.Context, con console, cl *client.Client) (err error) {

@@ -114,8 +114,8 @@ func wrongLines(list []eval.Outcome) (lines []string) {
 	for i := range list {
 		o := &list[i]
 		line := runLabel(o) + ": " + cmp.Or(text.Excerpt(o.Result), "no result")
-		if want := text.Excerpt(o.Expect); o.Reason == "it does not equal "+want {
-			line += ", want " + want
+		if o.Unequal {
+			line += ", want " + text.Excerpt(o.Expect)
 		} else {
 			line += ": " + short(o.Reason, reasonWidth)
 		}

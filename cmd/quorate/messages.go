@@ -51,6 +51,11 @@ func (c *correspondent) adoptTokenName(err error) bool {
 	if !ok || e.Code != "agent_not_yours" || c.AgentID != "" || c.By != "" {
 		return false
 	}
+	if e.Caller != "" {
+		c.By = e.Caller
+		return true
+	}
+	// A node from before format 8 names the token only in the text.
 	name, ok := strings.CutSuffix(e.Detail, fmt.Sprintf(" may not act as agent %q", logins.User()))
 	if ok {
 		c.By = name

@@ -173,7 +173,11 @@ type DoctorCheck struct {
 	Hint   string `json:"hint,omitempty" doc:"Suggested fix"`
 
 	FleetID string `json:"fleet_id,omitempty" doc:"The fleet that the result concerns. A check can have one result for each fleet"`
+	Code    string `json:"code,omitempty" doc:"Identifies a finding that programs act on: backup_omits_payloads. Other results have none"`
 }
+
+// CheckCodeBackupOmitsPayloads is the [DoctorCheck].Code of the warning that the last backup lacks damaged payloads.
+const CheckCodeBackupOmitsPayloads = "backup_omits_payloads"
 
 // AuditFilter selects ledger records; zero fields match all.
 type AuditFilter struct {

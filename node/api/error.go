@@ -31,6 +31,7 @@ type Error struct {
 	After  int    `json:"retry_after_ms,omitempty"` // with RetryLater, the delay in milliseconds
 
 	Original string `json:"original_handoff_id,omitempty"` // with code duplicate, the open handoff
+	Caller   string `json:"caller,omitempty"`              // with code agent_not_yours, the name of the caller's token
 
 	// SpareKey comes with status 507 if the task's idempotency key starts with "auto-" and another shard has space. A client may
 	// submit the task with it instead, if it generated the key and no earlier attempt can have stored the task.

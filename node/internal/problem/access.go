@@ -61,7 +61,7 @@ var (
 	})
 	agentNotYours = declare(entry{
 		code: "agent_not_yours", status: 403, layer: 2, retry: api.RetryNo,
-		meaning: "The token is not allowed to act as this agent.",
+		meaning: "The token is not allowed to act as this agent. `caller` is the token's name.",
 		varies:  "The hint lists the agent ID patterns that the token allows.",
 	})
 	tokenNotFound = declare(entry{
@@ -140,7 +140,9 @@ func FleetNotYours(mine, what string) *api.Error {
 }
 
 func AgentNotYours(who, agentID string, patterns []string) *api.Error {
-	return agentNotYours.Errorf("%s may not act as agent %.256q", who, agentID).WithHint("the token is restricted to agents %s", strings.Join(patterns, ", "))
+	e := agentNotYours.Errorf("%s may not act as agent %.256q", who, agentID)
+	e.Caller = who
+	return e.WithHint("the token is restricted to agents %s", strings.Join(patterns, ", "))
 }
 
 func NoToken(id string) *api.Error { return tokenNotFound.Errorf("there is no token %q", id) }

@@ -216,61 +216,83 @@ func (r *reader) jsonMatcher(within bool, schema json.RawMessage) (matcher, erro
 	}, nil
 }
 
+// mismatch says why a result is wrong.
+type mismatch struct {
+	why       string
+	unequalTo json.RawMessage // set if the whole reason is that the result differs from this value
+}
+
+// isInequalityWith reports whether the reason is only that the result differs from a value, as excerpts show the two.
+func (m mismatch) isInequalityWith(value json.RawMessage) bool {
+	return m.unequalTo != nil && text.Excerpt(m.unequalTo) == text.Excerpt(value)
+}
+
 // holds evaluates a check that is not a judge, without its negation.
-func (k *check) holds(a *answer) (ok bool, why string) {
-	for _, m := range k.matchers {
-		if ok, why = m(a); ok != k.All {
-			return ok, why
+func (k *check) holds(a *answer) (ok bool, wrong mismatch) {
+	for i, m := range k.matchers {
+		ok, wrong.why = m(a)
+		if k.Type == scoreExact {
+			wrong.unequalTo = k.Values[i]
+		}
+		if ok != k.All {
+			return ok, wrong
 		}
 	}
 	if !ok && len(k.matchers) > 1 {
-		why = fmt.Sprintf("%s matches none of %s", k.Type, text.Excerpt(encode(k.Values)))
+		wrong = mismatch{why: fmt.Sprintf("%s matches none of %s", k.Type, text.Excerpt(encode(k.Values)))}
 	}
-	return ok, why
+	return ok, wrong
 }
 
 // judgeFunc asks a judge whether an answer meets a check.
 type judgeFunc func(*check, *answer) (ok bool, why string, err error)
 
-// score decides whether a result is correct. An error means that a judge gave no verdict.
+// score is assess for callers that need only the text of a mismatch.
 func (s *Set) score(c *Case, result json.RawMessage, judge judgeFunc) (ok bool, why string, err error) {
+	ok, wrong, err := s.assess(c, result, judge)
+	return ok, wrong.why, err
+}
+
+// assess decides whether a result is correct. An error means that a judge gave no verdict.
+func (s *Set) assess(c *Case, result json.RawMessage, judge judgeFunc) (ok bool, wrong mismatch, err error) {
 	if s.resultField != "" {
 		var found bool
 		if result, found = descend(result, s.resultField); !found {
-			return false, "the result has no field " + s.resultField, nil
+			return false, mismatch{why: "the result has no field " + s.resultField}, nil
 		}
 	}
 	a := &answer{value: unescape(result), text: textOf(result), input: c.Task.Input, expected: c.Expect}
 	var passed, total float64
 	for _, judged := range []bool{false, true} { // a judge costs money, so it runs last
 		for i := range c.checks {
-			k, reason := &c.checks[i], ""
+			k, reason := &c.checks[i], mismatch{}
 			if (k.Type == scoreJudge) != judged || k.Weight == 0 {
 				continue
 			}
 			if !judged {
 				ok, reason = k.holds(a)
 			} else if s.RejectEchoes && a.isEcho() {
-				return false, "it repeats the input", nil
-			} else if ok, reason, err = judge(k, a); err != nil {
-				return false, "", err
+				return false, mismatch{why: "it repeats the input"}, nil
+			} else if ok, reason.why, err = judge(k, a); err != nil {
+				return false, mismatch{}, err
 			}
 			if total += k.Weight; ok != k.Not {
 				passed += k.Weight
 				continue
 			}
-			if why = reason; k.Not {
-				why = fmt.Sprintf("it matches not-%s %s", k.Type, text.Excerpt(encode(k.Values)))
+			wrong = reason
+			if k.Not {
+				wrong = mismatch{why: fmt.Sprintf("it matches not-%s %s", k.Type, text.Excerpt(encode(k.Values)))}
 			}
 			if c.threshold == nil {
-				return false, why, nil
+				return false, wrong, nil
 			}
 		}
 	}
 	if c.threshold != nil && passed < *c.threshold*total-roundingError {
-		return false, fmt.Sprintf("the score %.2f is below the threshold %g: %s", passed/total, *c.threshold, why), nil
+		return false, mismatch{why: fmt.Sprintf("the score %.2f is below the threshold %g: %s", passed/total, *c.threshold, wrong.why)}, nil
 	}
-	return true, "", nil
+	return true, mismatch{}, nil
 }
 
 // roundingError keeps a share that equals its threshold from falling below it.

@@ -86,6 +86,8 @@ type Outcome struct {
 	Reason  string          `json:"reason,omitempty"`
 	Result  json.RawMessage `json:"result,omitempty"`
 	Expect  json.RawMessage `json:"expect"`
+
+	Unequal bool `json:"-"` // Reason says only that Result differs from Expect
 }
 
 // evaluation is the state of one call of Run.
@@ -313,7 +315,7 @@ func (e *evaluation) perform(ctx context.Context, spec api.TaskSpec) (api.Task, 
 
 // score sets the verdict of a completed task, and reports it to the cluster.
 func (e *evaluation) score(ctx context.Context, c *Case, t *api.Task, o *Outcome) {
-	ok, why, err := e.set.score(c, t.Result, func(k *check, a *answer) (bool, string, error) { return e.judge(ctx, t, k, a) })
+	ok, wrong, err := e.set.assess(c, t.Result, func(k *check, a *answer) (bool, string, error) { return e.judge(ctx, t, k, a) })
 	switch {
 	case err != nil:
 		o.Verdict, o.Reason = Unscored, "judge: "+err.Error()
@@ -321,7 +323,8 @@ func (e *evaluation) score(ctx context.Context, c *Case, t *api.Task, o *Outcome
 	case ok:
 		o.Verdict = Correct
 	default:
-		o.Verdict, o.Reason = Incorrect, why
+		o.Verdict, o.Reason = Incorrect, wrong.why
+		o.Unequal = wrong.isInequalityWith(c.Expect)
 	}
 	if !e.report(o) {
 		e.unreported.Add(1)

@@ -39,6 +39,18 @@ type outcome struct {
 	Warning  string        `json:"warning,omitempty"` // what a successful backup may lack
 }
 
+// omitsPayloadsWarning is stored in outcomes and in the audit log, and older clients search the health check for it, so
+// it must not change.
+const omitsPayloadsWarning = "it omits damaged payloads, so keep an earlier backup"
+
+// warningCode returns the code of the health check that shows an outcome's warning, or "".
+func warningCode(warning string) string {
+	if strings.Contains(warning, omitsPayloadsWarning) {
+		return api.CheckCodeBackupOmitsPayloads
+	}
+	return ""
+}
+
 func cut(s string) string { return spec.Truncate(strings.ToValidUTF8(s, "?"), maxTextBytes) }
 
 // Record stores the outcome of a backup that the caller took.
@@ -176,7 +188,7 @@ func (s *Service) Check(_ context.Context, add route.AddCheck) {
 	case len(failures) > 0:
 		add(5, name, "warn", "fix the cause; a schedule retries by itself, and keeps the earlier backups", "%s; %s", strings.Join(failures, "; "), newest)
 	case warning != "":
-		add(5, name, "warn", "fix the cause, and take another backup", "%s; %s", newest, warning)
+		add.About(route.Subject{Code: warningCode(warning)})(5, name, "warn", "fix the cause, and take another backup", "%s; %s", newest, warning)
 	case last.Revision == 0:
 		add(5, name, "off", "", "%s; %s", newest, hint)
 	case age.Abs() > max(overdueIntervals*cmp.Or(s.interval(), DefaultInterval), time.Minute):

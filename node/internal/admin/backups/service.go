@@ -110,7 +110,7 @@ func (s *Service) noteDamage(shard uint32, write func() error) error {
 	err := write()
 	if err == nil && s.Store.IncompleteSnapshots() != before {
 		s.Cfg.Logger.Warn("the backup omits damaged payloads; keep an earlier backup", "layer", "L5", "shard", shard)
-		s.omitted.Store(&omission{s.now(), "it omits damaged payloads, so keep an earlier backup"})
+		s.omitted.Store(&omission{s.now(), omitsPayloadsWarning})
 	}
 	return err
 }

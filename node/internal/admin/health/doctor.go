@@ -50,7 +50,7 @@ func (n *Health) check(ctx context.Context) (results []result, err error) {
 	}
 	add := func(layer int, name, status, hint, format string, args ...any) {
 		subject, args := route.CutSubject(args)
-		x := api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), FleetID: subject.Fleet}
+		x := api.DoctorCheck{Layer: layer, Name: name, Status: status, Detail: fmt.Sprintf(format, args...), FleetID: subject.Fleet, Code: subject.Code}
 		if severities[status] > 0 {
 			x.Hint = hint
 		}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger/control"
@@ -113,7 +112,7 @@ func whyHeld(w *api.Why, t *api.Task, l *sites.Link) (layer int) {
 	switch {
 	case isAbsent(l):
 		return layerCommunication
-	case strings.Contains(progress.Copy, " awaits approval at "):
+	case sites.AwaitsApproval(progress):
 		return layerGovernance
 	}
 	return layerCoordination

@@ -9,6 +9,7 @@ type Subject struct {
 	Fleet  string // its tokens may read the result
 	Object string // such as a webhook's name; the report appends it to the check's name
 	Tasks  int    // the number of affected tasks
+	Code   string // see api.DoctorCheck
 }
 
 // About returns an AddCheck for results about s.

@@ -164,7 +164,7 @@ func (e *end) stalledCopies(ctx context.Context, waiting carriersByKey) (list []
 func (e *end) describeStall(ctx context.Context, t *api.Task) api.StalledCopy {
 	switch {
 	case !isUnknown(t):
-		return api.StalledCopy{Reason: fmt.Sprintf("its copy %s awaits approval at %s", t.TaskID, e.name())}
+		return api.StalledCopy{Reason: approvalNote(t.TaskID, e.name())}
 	case e.mayStillChange(t) || e.isOpen(ctx, t.VerifyTaskID) || e.isOpen(ctx, t.CheckTaskID):
 		return api.StalledCopy{Reason: fmt.Sprintf("its copy %s is being verified at %s", t.TaskID, e.name())}
 	}
