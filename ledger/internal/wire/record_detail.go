@@ -72,7 +72,7 @@ func ParseIdentityStateDetail(detail string) (status string) {
 type CertificateDetail struct {
 	Tier           string
 	EndMillis      int64
-	ForVersion     bool // the certificate is bound to Version, which is empty if the agent states none
+	ForVersion     bool // the certificate is bound to Version
 	Version, Model string
 }
 
