@@ -140,9 +140,9 @@ func FleetNotYours(mine, what string) *api.Error {
 }
 
 func AgentNotYours(who, agentID string, patterns []string) *api.Error {
-	e := agentNotYours.Errorf("%s may not act as agent %.256q", who, agentID)
+	e := agentNotYours.Errorf("%s may not act as agent %.256q", who, agentID).WithHint("the token is restricted to agents %s", strings.Join(patterns, ", "))
 	e.Caller = who
-	return e.WithHint("the token is restricted to agents %s", strings.Join(patterns, ", "))
+	return e
 }
 
 func NoToken(id string) *api.Error { return tokenNotFound.Errorf("there is no token %q", id) }

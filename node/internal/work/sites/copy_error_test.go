@@ -8,6 +8,8 @@ import (
 
 func TestCopyTellsWhetherItHasAnError(t *testing.T) {
 	const stored = "the child task is cancelled"
+	erased := &api.Task{State: "cancelled"}
+	erased.Erased = true
 	for name, c := range map[string]struct {
 		stepError string
 		copied    *api.Task
@@ -15,7 +17,7 @@ func TestCopyTellsWhetherItHasAnError(t *testing.T) {
 	}{
 		"reworded":            {"it was called off", &api.Task{State: "cancelled"}, false},
 		"reason":              {"too late", &api.Task{State: "cancelled", LastError: "too late"}, true},
-		"reason, erased":      {"too late", &api.Task{State: "cancelled", Erased: true}, true},
+		"reason, erased":      {"too late", erased, true},
 		"reason, evicted":     {"too late", &api.Task{State: "cancelled", Evicted: true}, true},
 		"reason, retried":     {"too late", &api.Task{State: "ready"}, true},
 		"reason, deleted":     {"too late", nil, true},
