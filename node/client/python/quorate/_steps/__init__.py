@@ -2,15 +2,16 @@
 
 Files:
     methods       the signatures and docstrings of t.step, t.call, t.map, t.sleep, t.signal, t.ask, t.first and the others
-    steps         implements those methods, including children, undo tasks, signals, questions and races
+    steps         implements those methods, including children, undo tasks, signals, questions and races, and sets the
+                  defaults of their options, such as retry_delay
     operations    what they have in common: the enclosing step, valid names, the limit on steps, saving and waiting
     store         saves steps in batches, polls for awaited ones, and decides when to suspend the task
     history       matches calls to saved steps, numbers repeated names, and reports step_differs
     identity      the fingerprint of a call's arguments
     moves         detects that a loop's items have moved after a deploy
     order         delivers concurrent outcomes in their saved order
-    tries         runs a step's function, with its timeout and its retries
-    backoffs      the waits between tries, including Retry-After and outage_wait
+    tries         runs a step's function, with its timeout, its retries and the growth of their delay
+    backoffs      saves and carries out the waits between tries, including Retry-After and outage_wait
     uncaught      finds the failed steps behind a handler's error
     ending        closes an attempt's steps, and reports which errors were uncaught
     signal_waits  passes an abandoned wait for a signal on to the next one
