@@ -21,14 +21,24 @@ type run struct {
 }
 
 // Work runs the workers of both clusters until stop is called.
-func (l *Load) Work(ctx context.Context) (stop func()) {
+func (l *Load) Work(ctx context.Context) (stop func()) { return l.work(ctx, false) }
+
+// Verify is like Work, but its workers take only verifiers. After a restore, a new effect crosses only once it is verified.
+func (l *Load) Verify(ctx context.Context) (stop func()) { return l.work(ctx, true) }
+
+func (l *Load) work(ctx context.Context, onlyVerifiers bool) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var workers sync.WaitGroup
 	for _, d := range Directions {
 		_, receiver := l.ends(d)
 		ordinary, effect := d.actions()
 		m := api.Manifest{AgentID: l.name + "." + ordinary}
-		for _, action := range []string{ordinary, effect, effect + ".verify"} {
+		actions := []string{ordinary, effect, effect + ".verify"}
+		if onlyVerifiers {
+			m.AgentID += ".verify"
+			actions = []string{effect + ".verify"}
+		}
+		for _, action := range actions {
 			m.Capabilities = append(m.Capabilities, api.Capability{Action: action, Target: l.name})
 		}
 		if d == Up {

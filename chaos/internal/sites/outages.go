@@ -148,7 +148,9 @@ func weekOffline(t *trial) {
 		waiting = append(waiting, t.submit(s, late, down(3, 3), up(3, 3)))
 	}
 	for _, l := range t.loads {
+		stop := l.Verify(t.ctx) // earlier cases have restored the hub
 		t.await("the tasks have crossed", l.Copied)
+		stop()
 	}
 	for _, s := range t.sites {
 		heals = append(heals, t.silence(s))
