@@ -194,3 +194,13 @@ func TestNodeLogsThatItRaisesTheFormat(t *testing.T) {
 		}
 	})
 }
+
+func TestAddedShardsLogNoRaiseOfTheFormat(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 3}, func(t *testing.T, c *nodetest.Cluster) {
+		c.RestartAll() // so that no process has founded the cluster
+		growToSix(c)
+		if strings.Contains(c.Log(), "raised the ledger format") {
+			t.Error("the format has not changed, but a node has logged that older builds can no longer open its data")
+		}
+	})
+}

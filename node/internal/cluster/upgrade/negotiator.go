@@ -72,11 +72,11 @@ func (n *Negotiator) formatsHere(context.Context, formatRequest) (formatResponse
 // safe. It returns when the shard is upgraded, leadership changes or the node stops.
 func (n *Negotiator) RaiseFormat(shard uint32) {
 	logged := ""
-	from, proposed := n.router.FormatOf(shard), false
+	from, isUpgrade := n.router.FormatOf(shard), false
 	logRaise := func() {
 		to := n.router.FormatOf(shard)
 		isNewCluster := !n.founded.IsZero() && from == ledger.Format1
-		if proposed && to > from && !isNewCluster {
+		if isUpgrade && to > from && !isNewCluster {
 			n.router.Cfg.Logger.Info("raised the ledger format; older builds can no longer open this data", "layer", "L5", "shard", shard, "from", from, "to", to)
 		}
 		from = to
@@ -86,8 +86,10 @@ func (n *Negotiator) RaiseFormat(shard uint32) {
 		logRaise()
 		format, waits := n.commonFormat(shard)
 		if format > n.router.FormatOf(shard) {
+			control := n.router.FormatOf(spec.ControlShard)
 			n.router.Propose(shard, []ledger.Command{&ledger.Format{Version: format}})
-			proposed = true
+			// An upgrade raises the control shard last. A task shard that follows it has just been added.
+			isUpgrade = isUpgrade || format > control
 		} else if pause == formatPollMax && waits != logged && shard == spec.ControlShard {
 			n.router.Cfg.Logger.Info("upgrade in progress; this release's new features are not available yet", "layer", "L5", "for", waits)
 			logged = waits
