@@ -2,7 +2,7 @@ package ledger
 
 import "github.com/quorate/quorate/ledger/internal/wire"
 
-// These names let package node read a record's Detail. Each parser is beside its writer, in internal/wire/record_detail.go.
+// These names let package node read a record's Detail, and a step's error. Each parser is beside its writer, in internal/wire/record_detail.go.
 
 // ErrorDigestPrefix precedes the hexadecimal SHA-256 that a record's detail has in place of an error's text.
 const ErrorDigestPrefix = wire.ErrorDigestPrefix
@@ -15,3 +15,7 @@ func ResourceKindInDetail(detail string) string { return wire.ParseResourceDetai
 
 // IdentityStatusInDetail returns the new status in the detail of a [VerbIdentityState] record.
 func IdentityStatusInDetail(detail string) string { return wire.ParseIdentityStateDetail(detail) }
+
+// IsChildStateError reports whether the error of a failed step only repeats the final state of its child, because the
+// child had no error of its own.
+func IsChildStateError(stepError, state string) bool { return stepError == wire.ChildStateError(state) }

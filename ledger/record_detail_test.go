@@ -139,3 +139,12 @@ func TestDetailsOfCertificatesAreReadAsWritten(t *testing.T) {
 		}
 	}
 }
+
+func TestChildStateErrorKeepsItsReleasedText(t *testing.T) {
+	if !IsChildStateError("the child task is cancelled", "cancelled") {
+		t.Error("the text that releases have stored is not recognized")
+	}
+	if IsChildStateError("too late", "cancelled") {
+		t.Error("a cancellation's reason is taken for the child's state")
+	}
+}

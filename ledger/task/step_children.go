@@ -178,7 +178,7 @@ func (t *Tasks) reportOf(e *entry, to StepRef) *ChildReport {
 		r.State, r.Code, r.Error = StepFailed, e.state.String(), wire.Cut(e.err, wire.MaxErrorBytes)
 		r.cause = e.currentCause()
 		if r.Error == "" {
-			r.Error = "the child task is " + r.Code
+			r.Error = wire.ChildStateError(r.Code)
 		}
 		if t.canResume(e) {
 			r.Code = e.outageCode()

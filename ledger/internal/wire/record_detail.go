@@ -100,3 +100,7 @@ func ParseCertificateDetail(detail string) (c CertificateDetail, ok bool) {
 	_, c.Model, _ = strings.Cut(detail, modelInfix)
 	return c, fields >= 2
 }
+
+// ChildStateError is the stored error of a step whose child has ended in the given state without an error of its own.
+// No field says so, and the text is part of the replicated state, so it is as frozen as a record's detail.
+func ChildStateError(state string) string { return "the child task is " + state }

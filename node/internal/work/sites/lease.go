@@ -200,7 +200,7 @@ func (e *end) describeCarrier(ctx, read context.Context, l *api.Lease) *api.Leas
 	if err != nil {
 		return nil
 	}
-	c.Outcome = e.outcomeOf(ctx, &l.KeptSteps.Steps[0], &t)
+	c.Outcome = e.outcomeOf(&l.KeptSteps.Steps[0], &t)
 	if e.noteExpiry(ctx, &l.KeptSteps.Steps[0], c.Outcome) != nil {
 		return nil
 	}

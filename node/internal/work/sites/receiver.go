@@ -95,7 +95,7 @@ func (e *end) closeFirst(ctx context.Context, list []api.Held) (unclosed *api.Er
 }
 
 // outcomeOf translates the finished step of a carrier.
-func (e *end) outcomeOf(ctx context.Context, step *api.Step, carrier *api.Task) *api.CopyOutcome {
+func (e *end) outcomeOf(step *api.Step, carrier *api.Task) *api.CopyOutcome {
 	out := &api.CopyOutcome{State: ledger.StateCompleted.String(), Result: step.Value, Classes: tasks.DataClassesOf(carrier).Sensitive()}
 	if step.State == api.StepDone {
 		return out
@@ -111,7 +111,7 @@ func (e *end) outcomeOf(ctx context.Context, step *api.Step, carrier *api.Task) 
 		fallthrough
 	case step.ErrorCode == ledger.StateRolledBack.String():
 		out.Error = fmt.Sprintf("its copy is %s at %s", step.ErrorCode, e.name())
-		if hasOwnError(step, e.readCopy(ctx, step)) {
+		if !ledger.IsChildStateError(step.Error, step.ErrorCode) {
 			out.Error += ": " + step.Error
 		}
 	}
