@@ -74,6 +74,8 @@ measure routing bench 1 routing --seed 1
 measure calls bench 3 calls
 measure mcp-calls bench 3 calls --mcp
 measure links bench 1 sites --parts links --idle 110s
+measure site-interval bench 1 sites --parts interval
+measure site-critical bench 1 sites --parts critical
 measure edge edge
 
 echo "the results are in $results" >&2
