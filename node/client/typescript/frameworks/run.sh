@@ -14,6 +14,7 @@ mkdir build node_modules/quorate
 tar -xzf build/quorate-*.tgz -C node_modules/quorate --strip-components 1
 if [ "$mode" = types ]; then
   cp -R ../quorate/src build/src # only here can the source find the frameworks
+  find build/src -name README.md -delete # their relative links would be broken here
   exec node_modules/.bin/tsc
 fi
 exec node_modules/.bin/vitest run "$@"
