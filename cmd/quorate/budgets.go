@@ -37,7 +37,7 @@ Each node holds a share of each limit, so that it can admit calls without asking
 
 A task is deferred if its attempt fails after a budget or an upstream 429 rejected its call.
 
-  - If the call has no task key, and no X-Quorate-Agent or X-Quorate-Task header, the rejection applies to every running task that the token could have made the call for.
+  - If the call has no task API key, and no X-Quorate-Agent or X-Quorate-Task header, the rejection applies to every running task that the token could have made the call for.
   - If such an attempt saves a step's error through the node that granted or renewed its lease, the error is discarded, the task is released, and the response is stale_lease. This does not apply to exactly_once tasks.`
 }
 

@@ -66,7 +66,7 @@ func (*credentialPutCmd) Help() string {
 
 With --model, every model that a request names must be allowed, including fallbacks and the models of tools. This includes free calls, such as token counts. Uploads, stored conversations, OpenAI's batches and unknown endpoints are refused, because their model is unknown. Reading, deleting or cancelling an object needs no model.
 
-With --data-class, the task's class must be listed, and so must the sensitive classes of its ancestors and of the data that it has received. A call without a task key or X-Quorate-Task must be allowed for every task that its caller holds, of at most 63.
+With --data-class, the task's class must be listed, and so must the sensitive classes of its ancestors and of the data that it has received. A call without a task API key or X-Quorate-Task must be allowed for every task that its caller holds, of at most 63.
 
 "credential put" warns about a placeholder secret such as EMPTY, which would be replaced in ordinary text. Store a long random string instead.
 
@@ -74,7 +74,7 @@ With --mcp, see "quorate help mcp-servers". The proxy forwards POST with one JSO
 
 An exactly_once tool call with an unknown outcome blocks identical calls until a person resolves it. If one has succeeded without approval, its task cannot repeat it. Give planned repetitions, such as instalments, different arguments or their own tasks.
 
-After a cancellation or a timeout, a handler may still run. For the lease's duration, and at least 10 minutes, its token's calls without a task key or X-Quorate-Task therefore have that task's sensitive classes, and exactly_once calls are refused. This ends earlier if the handler reports an outcome. If the agent's node fails or restarts, it lasts 10 minutes at most.
+After a cancellation or a timeout, a handler may still run. For the lease's duration, and at least 10 minutes, its token's calls without a task API key or X-Quorate-Task therefore have that task's sensitive classes, and exactly_once calls are refused. This ends earlier if the handler reports an outcome. If the agent's node fails or restarts, it lasts 10 minutes at most.
 
 Some origins read %2F as a path separator, which could bypass a rule. A path segment with %2F therefore matches only a pattern that contains %2F:
 
@@ -177,13 +177,13 @@ type credentialGetCmd struct {
 }
 
 func (*credentialGetCmd) Help() string {
-	return `To call through the proxy with this credential, a client sends its task key or its Quorate token:
+	return `To call through the proxy with this credential, a client sends its task API key or its Quorate token:
 
   - in Authorization, as "Bearer TOKEN" or "token TOKEN" (OpenAI's SDK, Octokit);
   - as the Basic password, or the user name with an empty password (git, "curl -u");
   - in x-api-key, api-key, x-goog-api-key or private-token (Anthropic, Azure, Google, GitLab).
 
-A task key is refused once its lease has ended. With --while task, a token loses access within a second after its last task finishes. Calls in progress continue.`
+A task API key is refused once its lease has ended. With --while task, a token loses access within a second after its last task finishes. Calls in progress continue.`
 }
 
 func (c *credentialGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {

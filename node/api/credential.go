@@ -29,7 +29,7 @@ type NewCredential struct {
 	Allow   []string `json:"allow,omitempty" doc:"Required for a new credential. Allowed requests, each a method and a path pattern such as GET /repos/**; * matches one segment and ** matches the rest. A segment with an encoded slash matches only a pattern with %2F. REDIRECT https://HOST follows redirects to that origin without the secret"`
 	FleetID string   `json:"fleet_id,omitempty" doc:"Restricts use to this fleet's tasks, or to agents registered in it"`
 	Agents  []string `json:"agents,omitempty" doc:"IDs of the agents that may use it, which may contain * wildcards; default all agents"`
-	While   string   `json:"while,omitempty" enum:"task,registered,lease" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered; lease: usable only in calls that name a current lease, with a task key or X-Quorate-Task"`
+	While   string   `json:"while,omitempty" enum:"task,registered,lease" doc:"task (default): usable while the agent holds a task; registered: usable while it is registered; lease: usable only in calls that name a current lease, with a task API key or X-Quorate-Task"`
 	Prices  []string `json:"prices,omitempty" doc:"Model prices per million tokens, for budgets and cost reports, as MODEL=IN/OUT/CACHED/WRITTEN; MODEL may contain * wildcards, and the last two prices are optional. The first match wins. docs/reference/price-rules.md lists further options"`
 	CA      string   `json:"ca,omitempty" doc:"PEM CA certificates for verifying the origin; defaults to each node's system roots"`
 	Replace bool     `json:"replace,omitempty" doc:"Reset omitted settings to their defaults. Otherwise an existing credential keeps them"`

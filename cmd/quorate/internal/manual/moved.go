@@ -13,6 +13,8 @@ var movedSections = map[string]string{
 	"mcp-rules/name-a-verifier":               "mcp-tools/submit_task",
 	"mcp-rules/report-an-outcome":             "mcp-tools/finish_task",
 	"mcp-rules/reserve-files":                 "mcp-rules/claim-tasks-and-reserve-files",
+	"model-clients/sources-of-a-task-key":     "model-clients/sources-of-a-task-api-key",
+	"task-keys/task-keys":                     "task-keys",
 	"testing/check-that-the-tests-catch-bugs": "chaos/mutation-testing",
 	"webhooks/webhooks":                       "webhooks",
 }
