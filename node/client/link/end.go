@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/linkwire"
 )
 
 // end is one of a link's two clusters. During a session, only its line and its reported carriers change.
@@ -19,6 +20,7 @@ type end struct {
 	ref    api.LinkRef
 	log    *slog.Logger
 	line   line
+	pinned bool // see [linkwire.WithPinnedCA]
 
 	maxPayload int // see [api.LinkConnected]; 0 if it is unknown
 	reported   reportedCarriers
@@ -28,6 +30,9 @@ type end struct {
 func call[In, Out any](ctx context.Context, e *end, request func(*client.Client, context.Context, In) (Out, error), in In) (Out, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	if e.pinned {
+		ctx = linkwire.WithPinnedCA(ctx)
+	}
 	out, err := request(e.client, client.WithRetryObserver(api.WithCreator(ctx, ""), fail), in)
 	if err == nil {
 		return out, nil

@@ -106,6 +106,7 @@ func newLink(cfg Config) (*link, error) {
 	l := &link{cfg: cfg}
 	l.site = &end{name: "site", client: cfg.Site, log: cfg.Logger, ref: api.LinkRef{Site: cfg.File.Site, FleetID: cfg.Fleet}}
 	l.hub = &end{name: "hub", client: hub, log: cfg.Logger, ref: api.LinkRef{Site: cfg.File.Site, FleetID: cfg.File.Site}}
+	l.hub.pinned = cfg.File.Authority != ""
 	l.directions = [2]*direction{newDirection(l.hub, l.site), newDirection(l.site, l.hub)}
 	for i, d := range l.directions {
 		d.opposite = l.directions[1-i]

@@ -24,9 +24,6 @@ const (
 	wakeTimeout  = 3 * time.Second // for the first byte from a dormant connection
 )
 
-// userAgent is shorter than Go's default. Some firewalls refuse a request without one.
-const userAgent = "quorate"
-
 // LinkTransport is the HTTP/1.1 transport of a link. The context of each request must end after its response is read.
 type LinkTransport struct {
 	pool *http.Transport
@@ -64,7 +61,7 @@ func (t *LinkTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 // try sends a request, and may change its header. It reports whether the request failed on a connection that was
 // dormant or had never been used. A server closes the latter after a few seconds.
 func (t *LinkTransport) try(req *http.Request) (resp *http.Response, dropped bool, err error) {
-	req.Header.Set("User-Agent", userAgent)
+	linkwire.ShortenRequest(req)
 	ctx, cancel := context.WithCancel(req.Context())
 	giveUp := time.AfterFunc(wakeTimeout, cancel)
 	giveUp.Stop() // until the request has a dormant connection
@@ -91,7 +88,7 @@ func (t *LinkTransport) try(req *http.Request) (resp *http.Response, dropped boo
 	if err != nil {
 		return nil, (dormant || unused) && req.Context().Err() == nil, err
 	}
-	if dormant && resp.StatusCode == http.StatusExpectationFailed { // a proxy does not support the header
+	if dormant && resp.StatusCode >= http.StatusBadRequest { // a proxy may refuse the header with any status
 		resp.Body.Close()
 		return nil, true, errors.New(resp.Status)
 	}

@@ -42,17 +42,16 @@ func encodeBody(w http.ResponseWriter, body []byte) []byte {
 	return linkwire.Compress(body)
 }
 
-// watchForSite returns a request whose handler can ask for a short header.
-func watchForSite(w http.ResponseWriter, r *http.Request) *http.Request {
+// negotiateHeader records whether a link has asked for a short header.
+func negotiateHeader(w http.ResponseWriter, r *http.Request) {
 	if response, ok := w.(*reply); ok {
-		return r.WithContext(linkwire.WithFromSite(r.Context(), &response.fromSite))
+		response.shortHeader = linkwire.WantsShortResponse(r)
 	}
-	return r
 }
 
 // shortenHeader omits the headers of a successful response that a site's link does not read.
 func shortenHeader(w http.ResponseWriter) {
-	if response, ok := w.(*reply); ok && response.fromSite {
+	if response, ok := w.(*reply); ok && response.shortHeader {
 		linkwire.OmitUnread(w.Header())
 	}
 }

@@ -90,7 +90,7 @@ func (s *server) handler(o operation) http.Handler {
 		stream := o.Size == ops.Lines && isLines(r) || o.Name == uploadOperation
 		if ofLink {
 			negotiateGzip(w, r, limit)
-			r = watchForSite(w, r)
+			negotiateHeader(w, r)
 		}
 		b := &timedBody{ReadCloser: r.Body, rc: http.NewResponseController(w), timeout: s.cfg.BodyTimeout, each: stream || ofLink}
 		r.Body = b

@@ -3,11 +3,8 @@
 package clustertest_test
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/http"
 	"sync"
 	"testing"
 	"time"
@@ -130,6 +127,23 @@ func TestOpenCarrierWithoutResultDelaysNoErasureOrPurge(t *testing.T) {
 		if open := l.openCarriers(); open != 0 {
 			t.Errorf("%d carriers are open after the next poll, want 0", open)
 		}
+	})
+}
+
+func TestOpenCarrierOfAnOfflineSiteDelaysNoRetentionOrRemoval(t *testing.T) {
+	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
+		up, down := l.up(), l.down()
+		l.serveUploads()
+		l.hub.Advance(3 * time.Minute)
+		up.origin.AwaitState(up.origin.Submit(up.spec(up.plain, "0")), "completed")
+		l.cut()
+		down.retainAtOrigin(time.Minute)
+		down.awaitDeletion(up.awaitCopy("0").TaskID)
+		if open := l.openCarriers(); open != 1 {
+			t.Fatalf("%d carriers are open, want 1", open)
+		}
+		l.check(l.hub.Admin.RemoveSite(t.Context(), shop))
+		up.expectDone()
 	})
 }
 
@@ -288,51 +302,6 @@ func TestLinkCarryIsValidatedAndRepeatable(t *testing.T) {
 		}
 		if n := w.runReady(); n != 0 {
 			t.Errorf("%d further copies ran, want 0", n)
-		}
-	})
-}
-
-// A site's responses need the request ID, because its link may share a client with a worker.
-func TestLinkGetsShortHeadersOnlyFromItsHub(t *testing.T) {
-	runLinked(t, nodetest.Options{Nodes: 1}, func(t *testing.T, l *linked) {
-		w := l.up()
-		l.serveUploads()
-		w.origin.AwaitState(w.origin.Submit(w.spec(w.plain, "0")), "completed") // the hub knows the device
-		l.check(l.stop())
-		ref := api.LinkRef{Site: shop}
-		site, err := l.site.Admin.LinkConnect(t.Context(), api.LinkConnect{LinkRef: ref, Inbound: []string{"count:*"}})
-		l.check(err)
-		known := api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}
-		stranger := api.LinkRef{Site: shop, FleetID: shop, Identity: &api.SiteIdentity{ClusterID: "another"}}
-		for _, c := range []struct {
-			name    string
-			cluster *nodetest.Cluster
-			token   string
-			ref     api.LinkRef
-			status  int
-			short   bool
-		}{
-			{"the hub", l.hub, l.file.Token, known, http.StatusOK, true},
-			{"a refusal", l.hub, l.file.Token, stranger, http.StatusConflict, false},
-			{"the site", l.site, "", ref, http.StatusOK, false},
-		} {
-			body, err := json.Marshal(api.LinkCompare{LinkRef: c.ref})
-			l.check(err)
-			req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, c.cluster.Nodes[0].URL+"/v1/links/compare", bytes.NewReader(body))
-			l.check(err)
-			req.Close = true
-			req.Header.Set("Content-Type", "application/json")
-			resp, err := c.cluster.HTTP(c.token).Do(req)
-			l.check(err)
-			l.check(resp.Body.Close())
-			if resp.StatusCode != c.status {
-				t.Errorf("%s: got the status %d, want %d", c.name, resp.StatusCode, c.status)
-			}
-			for _, name := range []string{"Content-Type", "Date", "X-Request-Id"} {
-				if omitted := resp.Header.Get(name) == ""; omitted != c.short {
-					t.Errorf("%s: %s is omitted: %v, want %v", c.name, name, omitted, c.short)
-				}
-			}
 		}
 	})
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/contain"
-	"github.com/quorate/quorate/node/internal/linkwire"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
@@ -46,9 +45,6 @@ func (s *Service) admit(ctx context.Context, ref *api.LinkRef) (context.Context,
 		return ctx, nil, err
 	}
 	s.directory.Tracker.Seen(e.agent)
-	if !e.AtSite {
-		linkwire.MarkFromSite(ctx)
-	}
 	if caller := api.CallerOf(ctx); !caller.Proven() || e.Approves && mayWaiveApproval(&caller) {
 		caller.Name = e.agent
 		ctx = api.WithCaller(ctx, caller)
