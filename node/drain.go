@@ -135,6 +135,9 @@ func (n *Node) leaveBalancer() {
 	if n.drain.balancerWait() <= 0 {
 		return
 	}
+	if c := n.core.Load(); c != nil && len(c.Others()) == 0 { // no other node could take the requests
+		return
+	}
 	n.cfg.Logger.Info("waiting for the load balancer to stop sending requests", "layer", "L2", "limit", balancerDrainTimeout.String())
 	ctx, cancel := context.WithTimeout(n.failure, balancerDrainTimeout)
 	defer cancel()

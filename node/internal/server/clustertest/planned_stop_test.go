@@ -160,7 +160,7 @@ func TestPlannedStopWithoutQuorumIsBounded(t *testing.T) {
 
 // The balancer needs three failed checks, two seconds apart, as HAProxy does by default.
 func TestPlannedStopServesUntilTheBalancerNotices(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
 		n, client := c.Nodes[0], c.HTTP("")
 		var failedChecks atomic.Int32
 		var balancer sync.WaitGroup
@@ -185,5 +185,16 @@ func TestPlannedStopServesUntilTheBalancerNotices(t *testing.T) {
 			t.Errorf("the stop took %v, want at most 8s", took)
 		}
 		balancer.Wait()
+	})
+}
+
+func TestPlannedStopOfASingleNodeDoesNotWaitForItsProxy(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		n, client := c.Nodes[0], c.HTTP("")
+		c.ExpectCode("", sendOnce(t.Context(), client, "GET", n.URL+"/readyz", ""))
+		c.ExpectCode("", sendOnce(t.Context(), client, "POST", n.URL+"/v1/tasks", plainTask, "X-Forwarded-For", "192.0.2.1"))
+		if took := timeStop(n); took > time.Second {
+			t.Errorf("the stop took %v, want at most 1s", took)
+		}
 	})
 }
