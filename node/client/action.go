@@ -22,8 +22,9 @@ var ErrInDoubt = errors.New("client: the action may have happened")
 // The context and errors of fn behave like those of a [Handler]. fn must return an error if it
 // stops early: nil means that the effect happened.
 //
-// The returned error wraps [ErrInDoubt] if the cluster does not know whether the effect happened.
+// The returned error wraps [ErrInDoubt] if this call leaves it unknown whether the effect happened.
 // That includes any failure of an exactly_once action, unless the error is marked with [NotDone].
+// If the action is unknown already, the error is an *api.Error with the code unknown_verify_first.
 func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(ctx context.Context, v api.ActionVerdict) (result any, err error)) (json.RawMessage, error) {
 	if intent.IdempotencyKey == "" || intent.AgentID == "" {
 		return nil, errors.New("client: action: agent_id and idempotency_key are required")
@@ -37,9 +38,6 @@ func (c *Client) Action(ctx context.Context, intent api.ActionRequest, fn func(c
 	pause := backoff{}
 	for {
 		v, err := c.Declare(ctx, intent)
-		if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_verify_first" {
-			return nil, fmt.Errorf("%w: %w", ErrInDoubt, err)
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -112,7 +112,7 @@ func (e *errands) cause(ctx context.Context, in errand) error {
 		_, err := e.admin.Action(ctx, api.ActionRequest{AgentID: "errands", TaskSpec: spec}, func(ctx context.Context, _ api.ActionVerdict) (any, error) {
 			return nil, e.remit(ctx, in)
 		})
-		if errors.Is(err, client.ErrInDoubt) {
+		if errors.Is(err, client.ErrInDoubt) || codeOf(err) == "unknown_verify_first" {
 			return client.Release(err, inspectionInterval)
 		}
 		return err

@@ -40,7 +40,7 @@ var paymentRoutes = map[string]func(ctx context.Context, b *plainBank, o routedO
 	"action": func(ctx context.Context, b *plainBank, o routedOrder) error {
 		_, err := b.c.Admin.Action(ctx, api.ActionRequest{AgentID: "script", TaskSpec: o.payment()},
 			func(context.Context, api.ActionVerdict) (any, error) { return b.add(o, 1), nil })
-		if errors.Is(err, client.ErrInDoubt) && nodetest.Code(err) == "unknown_verify_first" && !o.Verified {
+		if nodetest.Code(err) == "unknown_verify_first" && !o.Verified {
 			return client.Release(err, 5*time.Second)
 		}
 		return err
