@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
-	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/keyowner"
@@ -187,8 +186,8 @@ func (n *Tasks) actionVerdict(ctx context.Context, c *task.Declare, sentMillis i
 	return v
 }
 
-// awaitsVerifierAfterLoss reports whether only a loss of history has made an action unknown, and its verifier has yet to
-// answer. Most such actions are new, so their agents wait as for an approval. It is false if the tasks cannot be read.
+// awaitsVerifierAfterLoss reports whether only a loss of history has made a new action unknown, and its verifier has yet
+// to answer. Its agent then waits as for an approval. It is false if the tasks cannot be read.
 func (n *Tasks) awaitsVerifierAfterLoss(ctx context.Context, id ledger.TaskID) bool {
 	action, err := n.readTask(ctx, id)
 	if err != nil {
@@ -198,7 +197,7 @@ func (n *Tasks) awaitsVerifierAfterLoss(ctx context.Context, id ledger.TaskID) b
 		return true
 	}
 	verifierID, err := ledger.ParseTaskID(action.VerifyTaskID)
-	if err != nil || action.CauseCode != cause.Restored.String() {
+	if err != nil || !action.Unstarted {
 		return false
 	}
 	verifier, err := n.readTask(ctx, verifierID)
