@@ -1,20 +1,29 @@
 # Runs git, with quorate-stash in place of the subcommand stash. Git itself then applies the options
 # before the subcommand, such as -C. stash.go explains why, and defines the variables.
+
+# run passes an agent's own command to the user's git, which may be a wrapper that calls this script again.
+run() {
+	[ -n "$crew_users_git" ] || exec "$crew_git" --exec-path="$crew_scripts" "$@"
+	[ -z "$crew_wrapped" ] || exec "$crew_git" "$@"
+	export crew_wrapped=1 GIT_EXEC_PATH="$crew_scripts"
+	exec "$crew_users_git" "$@"
+}
+
 case "$*" in
 *stash*) ;;
-*) exec "$git" --exec-path="$scripts" "$@" ;;
+*) run "$@" ;;
 esac
 
-in_slot() { "$git" --git-dir="$slot" "$@"; }
-entries() { "$git" --git-dir="$1" log --no-show-signature --walk-reflogs --format='%H %gs' "$2" -- 2>/dev/null; }
+in_worktree() { "$crew_git" --git-dir="$git_dir" "$@"; }
+entries() { "$crew_git" --git-dir="$1" log --no-show-signature --walk-reflogs --format='%H %gs' "$2" -- 2>/dev/null; }
 
-# update_mirror copies the slot's stash, with its reflog, to the worktree's ref $mirror. It fails if the stash is empty.
+# update_mirror copies the slot's stash, with its reflog, to the worktree's ref $crew_mirror. It fails if the stash is empty.
 update_mirror() {
-	stash=$(entries "$stash_dir" refs/stash)
-	if [ "$stash" != "$(entries "$slot" "$mirror")" ]; then
-		in_slot update-ref -d "$mirror"
+	stash=$(entries "$crew_stash_dir" refs/stash)
+	if [ "$stash" != "$(entries "$git_dir" "$crew_mirror")" ]; then
+		in_worktree update-ref -d "$crew_mirror"
 		printf '%s\n' "$stash" | sed '1!G;h;$!d' | while read -r commit subject && [ -n "$commit" ]; do # oldest first
-			in_slot update-ref --create-reflog -m "$subject" "$mirror" "$commit"
+			in_worktree update-ref --create-reflog -m "$subject" "$crew_mirror" "$commit"
 		done
 	fi
 	[ -n "$stash" ]
@@ -26,19 +35,19 @@ resolve() {
 	*stash*) ;;
 	*) return ;;
 	esac
-	rewritten=$(printf '%s\n' "$arg" | sed -E -e :again -e "s#(^|^\^|^--source=|^[^:]*\.\.)(refs/)?stash(\$|[:^~]|@\{|\.\.)#\1$mirror\3#" -e 't again')
+	rewritten=$(printf '%s\n' "$arg" | sed -E -e :again -e "s#(^|^\^|^--source=|^[^:]*\.\.)(refs/)?stash(\$|[:^~]|@\{|\.\.)#\1$crew_mirror\3#" -e 't again')
 	[ "$rewritten" != "$arg" ] || return
-	(cd "$dir" && [ "$("$git" rev-parse --absolute-git-dir 2>/dev/null)" -ef "$slot" ]) || return
+	git_dir=$("$crew_git" -C "$dir" rev-parse --absolute-git-dir 2>/dev/null) && is_agents "$git_dir" || return
 	case $subcommand:$arg in
 	branch:stash | tag:stash | switch:stash | worktree:stash | grep:stash) return ;; # a branch, a tag or a path
-	checkout:stash) ! in_slot show-ref -q --verify refs/heads/stash || return ;; # it prefers a branch
+	checkout:stash) ! in_worktree show-ref -q --verify refs/heads/stash || return ;; # it prefers a branch
 	esac
 	if update_mirror; then
 		arg=$rewritten
-	elif ! in_slot show-ref -q --verify refs/stash; then
+	elif ! in_worktree show-ref -q --verify refs/stash; then
 		return # the repository has no stash that git could take instead
-	elif [ "${arg#*refs/stash}" = "$arg" ] && [ "${arg#*stash@}" = "$arg" ] && in_slot show-ref -q --verify refs/heads/stash; then
-		arg=$(printf '%s\n' "$rewritten" | sed "s#$mirror#refs/heads/stash#g")
+	elif [ "${arg#*refs/stash}" = "$arg" ] && [ "${arg#*stash@}" = "$arg" ] && in_worktree show-ref -q --verify refs/heads/stash; then
+		arg=$(printf '%s\n' "$rewritten" | sed "s#$crew_mirror#refs/heads/stash#g")
 	elif [ "$arg" = stash ]; then
 		arg=./stash # a path, or an error
 	else
@@ -66,6 +75,7 @@ for arg; do
 	subcommand:-*) ;;
 	subcommand:stash)
 		arg=quorate-stash
+		crew_users_git= # a wrapper does not know that subcommand
 		expected=argument
 		;;
 	subcommand:*)
@@ -96,4 +106,4 @@ for arg; do
 	esac
 	set -- "$@" "$arg"
 done
-exec "$git" --exec-path="$scripts" "$@"
+run "$@"

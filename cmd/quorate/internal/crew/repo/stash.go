@@ -4,7 +4,7 @@ package repo
 // setting that names another ref. While an agent runs, two mechanisms therefore apply to git stash, and only to it:
 //
 //   - Isolation: The agent's PATH and GIT_EXEC_PATH lead to git.sh, which passes git stash to git-stash.sh. That
-//     script runs it with a git directory that has one ref, the stash. git.sh also points revisions such as
+//     script runs it with a git directory that has its own refs. git.sh also points revisions such as
 //     stash@{0} at a copy of that ref. Git searches GIT_EXEC_PATH first for hooks,
 //     aliases and its own subcommands, such as those of --autostash, so these are isolated even in a login shell.
 //   - Refusal: A command that bypasses the scripts reads an invalid value of stash.showStat, and exits before it
@@ -46,10 +46,11 @@ func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
 
 // AgentEnv returns env with the variables that lead git stash to the isolated worktree's own stash.
 func (t *Tree) AgentEnv(env []string) []string {
-	path := t.scripts
+	first := filepath.Join(t.scripts, pathDirName)
+	path := first
 	for _, v := range env {
 		if rest, ok := strings.CutPrefix(v, "PATH="); ok {
-			path = t.scripts + string(os.PathListSeparator) + rest
+			path = first + string(os.PathListSeparator) + rest
 		}
 	}
 	return append(env, "PATH="+path, "GIT_EXEC_PATH="+t.scripts)
@@ -107,22 +108,48 @@ func (r *Repo) configure(ctx context.Context, args ...string) (err error) {
 	return err
 }
 
+// pathDirName, below the scripts, is the directory for the agent's PATH. Its copy of git.sh runs the git of the user's
+// PATH. As outside a crew, git's own calls bypass that program, which may be a wrapper.
+const pathDirName = "path"
+
+// isAgentsFunction tests whether a git directory is the slot's, or that of a worktree that was added during the turn.
+const isAgentsFunction = `is_agents() {
+	[ "$1" -ef "$crew_slot" ] && return
+	case $crew_others in */"${1##*/}"/*) return 1 ;; esac
+	[ "$1/.." -ef "$crew_slot/.." ] && ! [ -e "$1/${crew_stash_dir##*/}" ]
+}
+`
+
+// scriptVariable returns a shell assignment. The prefix keeps it from changing a variable that the agent has exported.
+func scriptVariable(name, value string) string {
+	return "crew_" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'\n"
+}
+
 // writeScripts fills t.scripts with the two scripts, and with links to git's other programs.
 func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 	execPath, err := t.git(ctx, "--exec-path")
-	program, lookErr := exec.LookPath(filepath.Join(execPath, "git")) // a wrapper in PATH might call the script again
-	if lookErr != nil {
-		program, lookErr = exec.LookPath("git")
-	}
-	if err = errors.Join(lookErr, err); err != nil {
+	usersGit, lookErr := exec.LookPath("git")
+	worktrees, listErr := os.ReadDir(filepath.Dir(gitDir))
+	pathDir := filepath.Join(t.scripts, pathDirName)
+	if err = errors.Join(lookErr, listErr, err, os.Mkdir(pathDir, 0o755)); err != nil {
 		return err
 	}
-	header := "#!/bin/sh\n"
-	stashDir := filepath.Join(gitDir, git.StashDir)
-	for _, v := range [][2]string{{"git", program}, {"scripts", t.scripts}, {"slot", gitDir}, {"stash_dir", stashDir}, {"pin", pinRef(gitDir)}, {"mirror", mirrorRef}} {
-		header += v[0] + "='" + strings.ReplaceAll(v[1], "'", `'\''`) + "'\n"
+	program, err := exec.LookPath(filepath.Join(execPath, "git")) // a wrapper in PATH might call the script again
+	if err != nil {
+		program = usersGit
 	}
-	scripts := map[string]string{"git": gitScript, "git-quorate-stash": stashScript}
+	var others strings.Builder
+	for _, w := range worktrees {
+		others.WriteString("/" + w.Name() + "/")
+	}
+	header := "#!/bin/sh\n" + isAgentsFunction
+	stashDir := filepath.Join(gitDir, git.StashDir)
+	for _, v := range [][2]string{{"git", program}, {"scripts", t.scripts}, {"slot", gitDir}, {"stash_dir", stashDir},
+		{"pin", pinRef(gitDir)}, {"mirror", mirrorRef}, {"others", others.String()}} {
+		header += scriptVariable(v[0], v[1])
+	}
+	scripts := map[string]string{"git": gitScript, "git-quorate-stash": stashScript,
+		pathDirName + "/git": scriptVariable("users_git", usersGit) + gitScript}
 	programs, err := os.ReadDir(execPath)
 	for _, p := range programs {
 		if scripts[p.Name()] == "" {

@@ -71,7 +71,6 @@ func TestStashIsIsolatedOrRefused(t *testing.T) {
 		"login shell":    {"echo x > a; PATH=$LOGIN; run=git; " + refused, "x"},
 		"absolute path":  {"echo x > a; run=$GIT; " + refused, "x"},
 		"no environment": {`echo x > a; run="env -i $GIT"; ` + refused, "x"},
-		"added worktree": {"git worktree add -q --detach $TMP/w; cd $TMP/w; echo x > a; run=git; " + refused, "x"},
 		"advice":         {`echo x > a; PATH=$LOGIN; $(git stash 2>&1 | sed "s/.* run \([^']*\)'.*/\1/") -q; cat a`, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
