@@ -31,7 +31,8 @@ var secretVariables = []string{"QUORATE_TOKEN", "QUORATE_TASK_KEY"}
 
 // secrets masks the tokens that one run of a command can know. Viewers can read whatever is stored with a task.
 type secrets struct {
-	client *client.Client // its token may be replaced during the run; may be nil
+	client    *client.Client // its token may be replaced during the run; may be nil
+	inherited [][]byte       // the forms of the tokens in the command's environment
 
 	mu     sync.Mutex // guards the fields below
 	tokens []string
@@ -42,7 +43,7 @@ func newSecrets(c *client.Client, environ []string) *secrets {
 	s := &secrets{client: c}
 	for _, variable := range environ {
 		if name, value, _ := strings.Cut(variable, "="); slices.Contains(secretVariables, name) {
-			s.add(strings.TrimSpace(value))
+			s.inherited = s.add(strings.TrimSpace(value))
 		}
 	}
 	s.addCurrent()
@@ -109,6 +110,22 @@ func (s *secrets) maskStep(value json.RawMessage) json.RawMessage {
 		return encodeOutput(masked)
 	}
 	return value
+}
+
+// unmaskStep reverses maskStep for the tokens in the command's environment, so that a replay prints what the step
+// printed. The client's token may be an administrator's, which the command must not learn.
+func (s *secrets) unmaskStep(value json.RawMessage) json.RawMessage {
+	saved := decodeOutput(bytes.Clone(value))
+	output := saved
+	for _, form := range s.inherited {
+		masked := bytes.Clone(form)
+		mask.Fill(masked[shownSecretBytes:])
+		output = bytes.ReplaceAll(output, masked, form)
+	}
+	if bytes.Equal(output, saved) {
+		return value
+	}
+	return encodeOutput(output)
 }
 
 // maskOutput masks both streams of a command. Call finish after the command has exited.

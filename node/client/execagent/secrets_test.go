@@ -192,3 +192,25 @@ func TestStepPrintsItsKeyButDoesNotSaveIt(t *testing.T) {
 		t.Errorf("printed %q and saved %s (%v), want the token only printed", out.String(), node.text(), err)
 	}
 }
+
+func TestReplayedStepHasTheWorkersToken(t *testing.T) {
+	random := rand.New(rand.NewPCG(5, 0))
+	token, other := randomToken(random), randomToken(random)
+	output := encodeOutput([]byte("**** " + token + " " + base64.StdEncoding.EncodeToString([]byte("x:"+token))))
+	saved := newSecrets(nil, []string{"QUORATE_TOKEN=" + token}).maskStep(output)
+	for own, want := range map[string]json.RawMessage{token: output, other: saved} {
+		replay := script{secrets: newSecrets(nil, []string{"QUORATE_TOKEN=" + own}), used: map[string]string{}, names: map[string]*nameUse{},
+			kept: map[string]api.Step{"header": {Kind: api.StepValue, Value: saved}}}
+		if got := replay.begin(stepBegin{Name: "header", Command: "echo"}).Step.Value; !bytes.Equal(got, want) {
+			t.Errorf("token %s: got %s, want %s", own, got, want)
+		}
+	}
+}
+
+func TestReplayRevealsNoTokenThatTheCommandLacks(t *testing.T) {
+	token := randomToken(rand.New(rand.NewPCG(6, 0)))
+	s := newSecrets(new(recordingNode).connect(t, token), nil)
+	if got := s.unmaskStep(s.maskStep(encodeOutput([]byte(token)))); reveals(string(got), token) {
+		t.Errorf("got %s, want asterisks", got)
+	}
+}

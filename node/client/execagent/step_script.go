@@ -78,6 +78,7 @@ func (s *script) begin(b stepBegin) stepReply {
 	case kept && step.Kind != api.StepValue:
 		return stepReply{Wrong: fmt.Sprintf("step_differs: step %q was saved as a %s; use another name", use.full, step.Kind)}
 	case kept:
+		step.Value = s.secrets.unmaskStep(step.Value)
 		return stepReply{Name: use.full, Step: &step}
 	}
 	use.running = true
