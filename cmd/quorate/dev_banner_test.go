@@ -15,9 +15,10 @@ func TestDevSaysWhenItDeletesItsData(t *testing.T) {
 		seen := &readyWatcher{stop: stop}
 		out := &lockedWriter{w: seen}
 		dev := devCmd{Nodes: 1, DataDir: dir, logFlags: logFlags{LogLevel: "error"}}
-		err := dev.Run(ctx, console{out: out, err: out})
+		var stderr strings.Builder // scripts read the lines of standard output
+		err := dev.Run(ctx, console{out: out, err: &lockedWriter{w: &stderr}})
 		stop()
-		warned := strings.Contains(seen.text, "deleted on exit; to keep the queue, pass --data-dir")
+		warned := strings.Contains(stderr.String(), "deleted on exit; to keep the queue, pass --data-dir")
 		if want := dir == ""; err != nil || warned != want {
 			t.Errorf("--data-dir %q: got error %v and warning %t, want warning %t:\n%s", dir, err, warned, want, seen.text)
 		}

@@ -333,7 +333,7 @@ func (c *devCmd) Run(ctx context.Context, con console) error {
 	if awaitReady(fatal, nodes) {
 		say(con.out, "console: http://%s/ui/\n", nodes[0].APIAddr())
 		if c.DataDir == "" {
-			say(con.out, "data: deleted on exit; to keep the queue, pass --data-dir DIR\n")
+			say(con.err, "data: deleted on exit; to keep the queue, pass --data-dir DIR\n")
 		}
 		say(con.out, "ready: export QUORATE_API=http://%s; stop with Ctrl-C\n", nodes[0].APIAddr())
 		if isTerminal(con.out) {
