@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 
@@ -18,10 +19,11 @@ import (
 
 type taskOutputCmd struct {
 	taskSelection `embed:""`
+	Exact         bool `env:"-" help:"Add no newline between or after the outputs of commands."`
 }
 
 func (*taskOutputCmd) Help() string {
-	return `For a command of "agent run", it prints the exact bytes of standard output, with tokens masked. No newline is added, so the outputs of several tasks may run together. At a terminal, control characters are escaped in output up to 1 MiB.
+	return `For a command of "agent run", it prints the exact bytes of standard output, with tokens masked. With a filter or several IDs, text of up to 1 MiB gets a final newline if it lacks one, unless you pass --exact. At a terminal, control characters are escaped in output up to 1 MiB.
 
 Otherwise it prints the result and a newline: a string as text, and any other value as compact JSON. That applies to SDK handlers, --last-line, and tasks that ran across a site link. "quorate help outcomes/exact-output" has the details.
 
@@ -70,6 +72,9 @@ func (c *taskOutputCmd) Run(ctx context.Context, k *kong.Context, con console, c
 			if len(ids) > 1 || t.State != "completed" || missing != "" {
 				say(con.err, "%s, %s:%s\n", labelTask(&t), t.State, missing)
 			}
+			if len(c.IDs) != 1 && !c.Exact {
+				output = withFinalNewline(output)
+			}
 			err = printOutput(ctx, con.out, cl, &t, file, output)
 		}
 		if err != nil {
@@ -108,6 +113,15 @@ func largeOutputOf(t *api.Task) (large execagent.LargeOutput) {
 		return execagent.LargeOutput{}
 	}
 	return large
+}
+
+// withFinalNewline ends the last line of a text, so that the next task's output cannot continue it.
+func withFinalNewline(output string) string {
+	isText := utf8.ValidString(output) && !strings.Contains(output, "\x00")
+	if !isText || output == "" || strings.HasSuffix(output, "\n") {
+		return output
+	}
+	return output + "\n"
 }
 
 // outputFile is a file with a command's output that the task's result does not list.

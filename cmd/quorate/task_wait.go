@@ -59,11 +59,22 @@ type deletedTasks struct {
 	session string // the selected session, if it had lost tasks before
 }
 
-// findGap checks whether the selected session has lost tasks. A selection that begins at a time does not ask for the
-// whole session.
+// mayMatchDeletedTasks reports whether a filter that matches some task could also have matched older, finished ones.
+func mayMatchDeletedTasks(f *api.TaskFilter) bool {
+	beginsAtTime := !f.Since.IsZero() || !f.FinishedSince.IsZero()
+	if beginsAtTime || f.Key != "" || f.Retrying {
+		return false
+	}
+	unfinished := []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back"}
+	return len(f.States) == 0 || slices.ContainsFunc(f.States, func(name string) bool {
+		return !slices.Contains(unfinished, strings.ToLower(name))
+	})
+}
+
+// findGap checks whether the selected session has lost tasks that the selection may ask for.
 func (s *taskSelection) findGap(ctx context.Context, cl *client.Client) (deletedTasks, error) {
 	f := s.filter(time.Now())
-	if f.SessionID == "" || !f.Since.IsZero() || !f.FinishedSince.IsZero() {
+	if f.SessionID == "" || !mayMatchDeletedTasks(&f) {
 		return deletedTasks{}, nil
 	}
 	marked, err := listTaskIDs(ctx, cl, api.TaskFilter{FleetID: f.FleetID, SessionID: f.SessionID}, func(t *api.Task) bool { return t.SessionGap })
@@ -124,7 +135,7 @@ type taskWaitCmd struct {
 }
 
 func (*taskWaitCmd) Help() string {
-	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches, or if tasks of the --session were deleted; --since and --finished-since skip that check.`
+	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches, or if tasks of the --session were deleted; --since, --finished-since, --key and a filter for unfinished tasks skip that check.`
 }
 
 // Run waits for the selected tasks, and returns an error unless all complete.
