@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -69,7 +70,7 @@ type limitSetCmd struct {
 }
 
 func (*limitSetCmd) Help() string {
-	return `Set at least one figure; one that is omitted or 0 restricts nothing. --starts and --starts-each require --per. The limit applies only to its fleet's tasks.
+	return `Set at least one figure; one that is omitted or 0 restricts nothing. --starts and --starts-each require --per. The limit applies only to those tasks of its fleet that name it. The command warns if no task counts against the limit at the moment, and no declaration or schedule names it.
 
 New figures apply to waiting tasks at once. After you lower a figure, ready tasks wait again, and running tasks finish. A new rate or a longer window does not count starts that the old figures did not keep.
 
@@ -84,7 +85,45 @@ func (c *limitSetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	if err != nil {
 		return err
 	}
-	return say(con.out, "limit %s is now in effect: %s\n", l.Name, formatFigures(&l))
+	if err := say(con.out, "limit %s is now in effect: %s\n", l.Name, formatFigures(&l)); err != nil {
+		return err
+	}
+	if isLimitUnused(ctx, cl, &l) {
+		say(con.err, "warning: no task or declaration uses limit %s in fleet %s at the moment\n"+
+			"A limit covers only the tasks that name it, as with `quorate submit --limit NAME`. To stop a queue, run `quorate pause --capability ACTION:TARGET`.\n",
+			text.Shown(l.Name), text.Shown(l.FleetID))
+	}
+	return nil
+}
+
+// limitUsageTimeout bounds the time for which an unavailable shard delays `limit set`.
+const limitUsageTimeout = 3 * time.Second
+
+// isLimitUnused reports whether no task counts against a limit, and no declaration or schedule names it. It returns
+// false if it cannot tell.
+func isLimitUnused(ctx context.Context, cl *client.Client, l *api.Limit) bool {
+	ctx, cancel := context.WithTimeout(ctx, limitUsageTimeout)
+	defer cancel()
+	stored, err := cl.Limit(ctx, l.FleetID, l.Name)
+	if err != nil || stored.Usage == nil || *stored.Usage != (api.LimitUsage{}) {
+		return false
+	}
+	declared, err := cl.Declarations(ctx, l.FleetID)
+	if err != nil || slices.ContainsFunc(declared.Declarations, func(d api.StoredDeclaration) bool { return d.Limit == l.Name }) {
+		return false
+	}
+	namesLimit := func(s api.Schedule) bool { return s.Task.Limit != nil && s.Task.Limit.Name == l.Name }
+	filter := api.ScheduleFilter{FleetID: l.FleetID, Limit: api.MaxPage}
+	for {
+		page, err := cl.Schedules(ctx, filter)
+		if err != nil || slices.ContainsFunc(page.Schedules, namesLimit) {
+			return false
+		}
+		if page.NextCursor == "" {
+			return true
+		}
+		filter.Cursor = page.NextCursor
+	}
 }
 
 // formatFigures describes what a limit allows.
