@@ -60,6 +60,7 @@ var methodNames = map[route.Method]string{
 	route.MethodRelatives: "relatives",
 
 	route.MethodEarlierRetry: "earlier_retry",
+	route.MethodQueueAhead:   "queue_ahead",
 
 	route.MethodDelegate: "delegate", route.MethodLinkLeases: "link_leases", route.MethodLinkStates: "link_states", route.MethodLinkCounts: "link_counts",
 

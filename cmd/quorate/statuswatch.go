@@ -274,9 +274,13 @@ func (g *statusSnapshot) problems(to io.Writer) (list [][2]string) {
 	if k := g.Tasks["awaiting_approval"]; k > 0 {
 		add(yellow, "quorate task list --state awaiting_approval", "%s awaiting approval", plural(k, "task is", "tasks are"))
 	}
-	for _, q := range g.Queue {
-		if q.Queued > 0 && q.Workers == 0 && q.OldestSeconds > 10 {
-			add(yellow, "quorate agent run --help", "%s: %s, but no agent has this capability", short(q.Capability, 30), plural(q.Queued, "task queued", "tasks queued"))
+	for _, q := range g.AllUnserved() {
+		agent := "agent"
+		if q.FleetID != "" && q.FleetID != api.DefaultFleet {
+			agent += " of fleet " + short(q.FleetID, 20)
+		}
+		if q.OldestSeconds > 10 {
+			add(yellow, "quorate agent run --help", "%s: %s, but no %s has this capability", short(q.Capability, 30), plural(q.Queued, "task queued", "tasks queued"), agent)
 		}
 	}
 	failed, filter := g.Tasks["failed"], "--state failed" // an older node does not count dead letters

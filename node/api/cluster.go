@@ -26,6 +26,8 @@ type Cluster struct {
 	Agents    map[string]int `json:"agents_by_state"`
 	Steals    Steals         `json:"steals" doc:"Tasks that idle agents stole from other agents since the nodes started"`
 
+	Unserved []UnservedQueue `json:"unserved,omitempty" doc:"Queued tasks that no healthy agent can take, by capability and fleet; absent in older releases"`
+
 	DeadLetters *int `json:"dead_letters,omitempty" doc:"Number of tasks that are dead letters; absent in older releases. Before ledger format 5, it counts every failed task"`
 
 	Partial       bool     `json:"partial,omitempty" doc:"True if tasks_by_state, queue and dead_letters are not exact: shards are missing, or a fleet's finished tasks are still being counted"`
@@ -149,6 +151,30 @@ type QueueStatus struct {
 	Delayed       int     `json:"delayed"`
 	OldestSeconds float64 `json:"oldest_seconds"`
 	Workers       int     `json:"workers" doc:"Healthy agents with the capability"`
+}
+
+// UnservedQueue counts a fleet's queued tasks of one capability, which no healthy agent can take.
+type UnservedQueue struct {
+	FleetID       string  `json:"fleet_id"`
+	Capability    string  `json:"capability"`
+	Queued        int     `json:"queued"`
+	OldestSeconds float64 `json:"oldest_seconds"`
+}
+
+// AllUnserved returns c.Unserved, and the other queues without workers. Those have no fleet, because they are
+// from nodes of an older release.
+func (c Cluster) AllUnserved() (list []UnservedQueue) {
+	named := map[string]bool{}
+	for _, q := range c.Unserved {
+		named[q.Capability] = true
+		list = append(list, q)
+	}
+	for _, q := range c.Queue {
+		if q.Queued > 0 && q.Workers == 0 && !named[q.Capability] {
+			list = append(list, UnservedQueue{Capability: q.Capability, Queued: q.Queued, OldestSeconds: q.OldestSeconds})
+		}
+	}
+	return list
 }
 
 // Doctor is the layer-by-layer health report.

@@ -24,6 +24,8 @@ type taskCounts struct {
 	DeadLetters *int                  `json:"dead_letters,omitempty"` // nil from older releases
 	Partial     bool                  `json:"partial,omitempty"`
 	Fleets      survey                `json:"fleets,omitzero"` // only on request; nil from older releases
+
+	Unserved []api.UnservedQueue `json:"unserved,omitempty"` // only for a single shard; nil from older releases
 }
 
 func newTaskCounts() taskCounts {
@@ -122,6 +124,7 @@ func (n *Health) countShard(r replica, q statsRequest, budget time.Duration) (c 
 		n.delayForLinks(r, caller, leases)
 		c = countsOf(&states, leases, n.deadLetters(r.shard, r.machine))
 	}
+	c.Unserved = n.unservedIn(r, caller)
 	if q.Survey && err == nil {
 		c.Fleets = n.surveyFor(caller, r, *c.DeadLetters, budget)
 	}

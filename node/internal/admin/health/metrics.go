@@ -82,6 +82,7 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	}
 	n := g.n
 	var states stateCounts
+	unserved := 0
 	leads := false
 	queue := map[string]*lease.TableCounts{}
 	stuck, deadLetters := 0, 0
@@ -100,6 +101,9 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 				r := replica{s.Shard, m, n.LeaseTable(s.Shard)}
 				r.leases.Counts(queue)
 				n.delayForLinks(r, &api.Caller{}, queue)
+				for _, q := range n.unservedIn(r, &api.Caller{}) {
+					unserved += q.Queued
+				}
 			}
 		}
 		gauge(descLeader, led, shard)
@@ -122,7 +126,9 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	for s := 1; leads && s < len(states); s++ { // export zero counts too, so that alerts clear
 		gauge(descTasks, float64(states[s]), ledger.State(s).String())
 	}
+	g.agents(gauge)
 	g.waits(gauge, queue)
+	gauge(descUnserved, float64(unserved))
 	g.links(gauge)
 	g.disk(ch)
 	up := 0
@@ -203,21 +209,14 @@ func (n *capabilityLabels) label(capability string) string {
 	return capability
 }
 
-// agents reports agent counts by state if this node leads the control shard. It returns the
-// capabilities of the healthy agents.
-func (g gauges) agents(gauge gaugeFunc) (able capabilitySet) {
-	able = capabilitySet{}
+// agents reports agent counts by state if this node leads the control shard.
+func (g gauges) agents(gauge gaugeFunc) {
 	var states [control.AgentOffline + 1]int
 	links := g.n.sites.Index()
 	g.n.Control.View(func(c *control.Control) {
 		c.EachAgent(func(_ int, a *control.Agent) {
 			if links.OfAgent(a.ID) == nil {
 				states[a.State]++
-			}
-			for _, of := range a.Capabilities {
-				if a.State == control.AgentHealthy && !able[of.Action+":"+of.Target] { // a lookup does not allocate the key
-					able[of.Action+":"+of.Target] = true
-				}
 			}
 		})
 	})
@@ -226,23 +225,17 @@ func (g gauges) agents(gauge gaugeFunc) (able capabilitySet) {
 			gauge(descAgents, float64(states[s]), s.String())
 		}
 	}
-	return able
 }
 
 // waits reports queue metrics for the shards that this node leads.
 func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
-	able := g.agents(gauge)
 	shown := map[string]*lease.TableCounts{}
 	var oldest, asked int64
-	unserved := 0
 	for capability, q := range queue {
 		if eligibility.IsCarrier(capability) {
 			continue
 		}
 		oldest, asked = lease.Earlier(oldest, q.Oldest), lease.Earlier(asked, q.Asked)
-		if !able.covers(capability) {
-			unserved += q.Offered
-		}
 		label := g.n.named.label(capability)
 		c := shown[label]
 		if c == nil {
@@ -267,7 +260,6 @@ func (g gauges) waits(gauge gaugeFunc, queue map[string]*lease.TableCounts) {
 		return float64(max(now-at, 0)) / 1000
 	}
 	gauge(descOldest, since(oldest))
-	gauge(descUnserved, float64(unserved))
 	gauge(descApproval, since(asked))
 }
 

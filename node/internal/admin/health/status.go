@@ -221,6 +221,7 @@ func (n *Health) cluster(ctx context.Context, of statsRequest) (api.Cluster, map
 	}
 	c.Tasks = sum.Tasks
 	c.DeadLetters = sum.DeadLetters
+	c.Unserved = mergeUnserved(parts)
 	c.MissingShards = missing
 	c.Partial = sum.Partial || len(missing) > 0
 	led := newestLeaders(all)
@@ -354,4 +355,5 @@ func (n *Health) registerRPCs() {
 	route.Handle(n.Router, route.MethodStats, n.statsHere)
 	route.Handle(n.Router, route.MethodFleetStats, n.statsHere)
 	route.Handle(n.Router, route.MethodWhy, n.whyHere)
+	route.Handle(n.Router, route.MethodQueueAhead, n.aheadHere)
 }

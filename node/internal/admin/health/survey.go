@@ -201,12 +201,7 @@ func (n *Health) surveyWaits(r replica, links sites.Index, s *liveSurvey) (read 
 
 // isServed reports whether a queue has a healthy agent, or needs none.
 func (n *Health) isServed(q fleetQueue, pools map[string]capabilitySet) bool {
-	for pool, able := range pools {
-		if able.covers(q.capability) && n.eligibility.Serves(pool, q.fleet) {
-			return true
-		}
-	}
-	return !needsAgent(q.capability) || n.eligibility.IsTestFleet(q.fleet)
+	return n.hasAgent(q, pools) || !needsAgent(q.capability) || n.eligibility.IsTestFleet(q.fleet)
 }
 
 // surveyEffects adds the unknown outcomes and the failed rollbacks, and returns the number of tasks that it read.

@@ -281,12 +281,12 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	if full == well {
 		workers += " at the concurrency limit"
 	}
-	var q lease.QueueAhead
-	if d := n.LeaseTable(id.Shard()); d != nil {
-		q = d.Ahead(id)
+	q, complete := n.queueAhead(ctx, id)
+	if !complete {
+		details = append(details, "more tasks may be ahead of it, because a shard did not report its queue")
 	}
 	if q.OtherFleets > 0 {
-		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability in this shard: workers are shared among fleets by weight, regardless of priority", q.OtherFleets))
+		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability: workers are shared among fleets by weight, regardless of priority", q.OtherFleets))
 	}
 	switch {
 	case q.Leasing:

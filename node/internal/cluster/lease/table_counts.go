@@ -41,6 +41,30 @@ func (d *Table) Counts(into map[string]*TableCounts) {
 
 // CountFleets is like [Table.Counts] for the fleets that include accepts.
 func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*TableCounts) {
+	d.EachCount(func(fleet, capability string, c TableCounts) {
+		if !include(fleet) {
+			return
+		}
+		sum := into[capability]
+		if sum == nil {
+			sum = &TableCounts{}
+			into[capability] = sum
+		}
+		sum.Queued, sum.Leased, sum.Delayed, sum.Offered = sum.Queued+c.Queued, sum.Leased+c.Leased, sum.Delayed+c.Delayed, sum.Offered+c.Offered
+		sum.Assigned, sum.Running = sum.Assigned+c.Assigned, sum.Running+c.Running
+		sum.Oldest, sum.Asked = Earlier(sum.Oldest, c.Oldest), Earlier(sum.Asked, c.Asked)
+	})
+}
+
+// EachCount visits the counts of each fleet and capability. It holds no lock while visit runs.
+func (d *Table) EachCount(visit func(fleet, capability string, c TableCounts)) {
+	for class, c := range d.cachedCounts() {
+		visit(class.fleet, class.capability, *c)
+	}
+}
+
+// cachedCounts returns a map that is never modified.
+func (d *Table) cachedCounts() map[taskClass]*TableCounts {
 	d.counted.Lock()
 	defer d.counted.Unlock()
 	if from := time.Now(); from.After(d.counted.until) {
@@ -50,19 +74,7 @@ func (d *Table) CountFleets(include func(fleet string) bool, into map[string]*Ta
 			d.counted.until = now.Add(min(max(countedFor, countedShare*now.Sub(from)), countedMost))
 		}
 	}
-	for class, c := range d.counted.list {
-		if !include(class.fleet) {
-			continue
-		}
-		sum := into[class.capability]
-		if sum == nil {
-			sum = &TableCounts{}
-			into[class.capability] = sum
-		}
-		sum.Queued, sum.Leased, sum.Delayed, sum.Offered = sum.Queued+c.Queued, sum.Leased+c.Leased, sum.Delayed+c.Delayed, sum.Offered+c.Offered
-		sum.Assigned, sum.Running = sum.Assigned+c.Assigned, sum.Running+c.Running
-		sum.Oldest, sum.Asked = Earlier(sum.Oldest, c.Oldest), Earlier(sum.Asked, c.Asked)
-	}
+	return d.counted.list
 }
 
 // countClasses returns the counts, and the number of slots that it has read.

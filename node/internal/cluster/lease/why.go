@@ -1,19 +1,37 @@
 package lease
 
 import (
+	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
+	"github.com/quorate/quorate/sched"
 )
 
 // scanBatch is the number of slots scanned per lock acquisition.
 const scanBatch = 16_384
 
+// QueueCounts counts the queued tasks that have the capability of a ready task.
+type QueueCounts struct {
+	Count       int `json:"count"`        // tasks of the same fleet that are ahead
+	OtherFleets int `json:"other_fleets"` // tasks in other fleets, at any position
+}
+
+// QueuedTask holds the values that order a ready task among the tasks of other shards.
+type QueuedTask struct {
+	ID         ledger.TaskID  `json:"id"`
+	Fleet      string         `json:"fleet"`
+	Capability string         `json:"capability"`
+	Position   sched.Position `json:"position"`
+}
+
 // QueueAhead describes a ready task's position in its shard's queue.
 type QueueAhead struct {
-	Count       int   // tasks of the same class and fleet that are ahead
-	OtherFleets int   // tasks of the same class in other fleets, at any position
+	QueueCounts
+	Task QueuedTask // zero if the table lacks the task
+
 	Leasing     bool  // the task's lease is being committed
 	ShelvedTill int64 // when a deferred task is requeued; 0: not deferred
 	InLine      bool  // the task waits for its turn among tasks that keep being released
@@ -33,6 +51,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	}
 	mine := *d.slot(i)
 	position := mine.position()
+	q.Task = QueuedTask{id, mine.brief.Fleet, mine.brief.Capability, mine.clusterPosition()}
 	q.Rationed = mine.isAside() && slices.Contains(d.mu.ration.lines[mine.brief.Priority], d.handle(i, mine.gen))
 	q.InLine = mine.isAside() && !q.Rationed
 	q.Postponed = mine.wait != nil && slices.Contains(mine.wait.group.postponed, d.handle(i, mine.gen))
@@ -50,6 +69,25 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 		}
 	})
 	return q
+}
+
+// AheadOf counts this shard's tasks that go before a task of another shard.
+func (d *Table) AheadOf(t QueuedTask) (c QueueCounts) {
+	const shardBytes = 2 // without them, the IDs of one batch are in the order of submission
+	d.rivals(&slot{brief: task.Brief{Capability: t.Capability}}, func(s *slot) {
+		order := cmp.Or(s.clusterPosition().Compare(t.Position), bytes.Compare(s.brief.ID[shardBytes:], t.ID[shardBytes:]))
+		if s.brief.Fleet != t.Fleet {
+			c.OtherFleets++
+		} else if order < 0 {
+			c.Count++
+		}
+	})
+	return c
+}
+
+// clusterPosition is like position, but uses the ready time, which is comparable between shards.
+func (s *slot) clusterPosition() sched.Position {
+	return sched.Position{Band: s.band(), Started: s.started(), ReadyMillis: s.brief.ReadyMillis}
 }
 
 // rivals calls fn, with the lock held, for each other queued task in the same scheduler class.

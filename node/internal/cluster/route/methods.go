@@ -77,6 +77,8 @@ const (
 
 	MethodEarlierRetry Method = 138 // a retry request that a task remembers; needs ledger format 8
 
+	MethodQueueAhead Method = 145 // the tasks of a shard that go before a task of another one
+
 	MethodAgentPage Method = 132 // one page of agents
 
 	MethodReservations    Method = 150 // reservations that match a filter, in the shards a node leads

@@ -82,6 +82,7 @@ var (
 
 		MethodRelatives:    137,
 		MethodEarlierRetry: 138,
+		MethodQueueAhead:   145,
 		MethodLinkUpload:   54,
 		MethodMatchesKey:   131,
 		MethodAgentPage:    132,

@@ -15,6 +15,8 @@
 //   - A task's page shows its steps (50 to a page), children, files, log and live output. Retry and Fork
 //     can start from a step. With more than 1,000 steps, click Follow live output.
 //   - A task's cause is its innermost error, followed through failed steps and children to their traceback.
+//   - A workflow's page names the effects in doubt among its children and grandchildren. It searches further
+//     down below 16 of its unfinished descendants, and among the cluster's 1,000 newest unknown tasks.
 //   - A count is exact, or shown as a lower bound. A history that may lack records says so.
 //   - A long text search and a bulk action get no live updates.
 //   - The overview omits a failed child once its parent has completed.

@@ -42,11 +42,12 @@ type frame struct {
 
 // needs lists the items that need a person's attention.
 type needs struct {
+	NodesDown            *nodesDown // nil if all nodes are up
 	Approve, Doubt, Undo []api.Task
 	Verifiers            map[string]*verification // of Doubt, by task ID
 	Questions            []api.OpenQuestion
 	MoreQuestions        bool
-	Stuck                []api.QueueStatus
+	Stuck                []api.UnservedQueue
 	Failed, Retrying     failures
 	Silent               []api.Agent
 	Checks               []check
@@ -124,16 +125,14 @@ func (s *slot) load(v *visit) *frame {
 	f := &frame{At: time.Now()}
 	var all contain.Group
 	all.Go(func() { f.Cluster, f.ClusterErr = load(v, health.ClusterOp, ops.None{}) })
-	if old := s.last; old != nil && time.Since(s.checked) < doctorFor {
+	old := s.last
+	reusesDoctor := old != nil && time.Since(s.checked) < doctorFor
+	if reusesDoctor {
 		f.Doctor, f.DoctorErr, f.recentCrew = old.Doctor, old.DoctorErr, old.recentCrew
 	} else {
 		s.checked = time.Now()
 		all.Go(func() { f.recentCrew = recentCrew(v) })
-		all.Go(func() {
-			f.Doctor, f.DoctorErr = part(v, &health.DoctorOp.Operation, func(ctx context.Context) (api.Doctor, error) {
-				return health.DoctorOp.Call(api.WithStale(ctx), v.table, ops.None{})
-			})
-		})
+		all.Go(func() { f.loadDoctor(v) })
 	}
 	n := &f.Needs
 	var mu sync.Mutex
@@ -169,12 +168,21 @@ func (s *slot) load(v *visit) *frame {
 		}
 	})
 	all.Wait()
+	if reusesDoctor && f.NodesUp() != old.NodesUp() { // the cached report would contradict the header
+		f.loadDoctor(v)
+	}
 	s.loadSimilar(v, n.Approve)
 	s.loadFailures(v, f)
 	miss("Failed tasks", n.Failed.err)
 	miss("Retrying tasks", n.Retrying.err)
 	f.sum()
 	return f
+}
+
+func (f *frame) loadDoctor(v *visit) {
+	f.Doctor, f.DoctorErr = part(v, &health.DoctorOp.Operation, func(ctx context.Context) (api.Doctor, error) {
+		return health.DoctorOp.Call(api.WithStale(ctx), v.table, ops.None{})
+	})
 }
 
 // loadFailures sets the failed and the retrying tasks. The dead letters expire even if their number is unchanged, because
@@ -250,13 +258,21 @@ func (f *frame) sum() {
 	for _, t := range n.Doubt {
 		f.Work[t.AgentID] = append(f.Work[t.AgentID], t)
 	}
-	for _, q := range f.Cluster.Queue {
-		if q.Queued > 0 && q.Workers == 0 && q.OldestSeconds > stuckAfter {
+	for _, q := range f.Cluster.AllUnserved() {
+		if q.OldestSeconds > stuckAfter {
 			n.Stuck = append(n.Stuck, q)
 		}
 	}
 	showsDoubt := len(n.Doubt) > 0 || n.routineUnknown == 0 // only the doctor knows whether an awaited link still exists
+	slices.SortFunc(f.Cluster.Nodes, func(a, b api.NodeStatus) int { return cmp.Compare(a.NodeID, b.NodeID) })
+	if lost := f.Lost(); len(lost) > 0 {
+		n.NodesDown = &nodesDown{Names: lost}
+	}
 	for _, c := range f.checksByCause() {
+		if n.NodesDown != nil && c.Name == api.CheckPeers && c.Status != "ok" {
+			n.NodesDown.Check = c
+			continue
+		}
 		hasSection := slices.Contains(checksWithOwnSection, c.Name) || showsDoubt && strings.HasPrefix(c.Name, "in doubt")
 		if (c.Status == "warn" || c.Status == "fail") && !hasSection {
 			n.Checks = append(n.Checks, c)
@@ -266,6 +282,9 @@ func (f *frame) sum() {
 	inDoubt := max(len(n.Doubt), f.Cluster.Tasks["unknown"]-n.routineUnknown)
 	n.Count = approvals + inDoubt + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Silent) + len(n.Checks)
 	n.Count += len(n.Failed.Groups) + len(n.Retrying.Groups)
+	if n.NodesDown != nil {
+		n.Count++
+	}
 	if len(n.Questions) > 0 {
 		n.Oldest = n.Questions[0].AskedAt
 	}
@@ -275,7 +294,6 @@ func (f *frame) sum() {
 			n.Oldest = since(list[0])
 		}
 	}
-	slices.SortFunc(f.Cluster.Nodes, func(a, b api.NodeStatus) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	slices.SortFunc(n.Missing, func(a, b missing) int { return cmp.Compare(a.What, b.What) })
 }
 

@@ -6,6 +6,15 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
+// nodesDown is the overview's first item, because an unreachable node often causes the others.
+type nodesDown struct {
+	Names []string
+	Check check // the doctor's result about them; zero if it could not be loaded
+}
+
+// NodesUp returns the number of reachable nodes.
+func (f *frame) NodesUp() int { return len(f.Cluster.Nodes) - len(f.Lost()) }
+
 // checksByCause is like Checks, but merges the warnings that follow from an unreachable node into the warning about
 // that node. It never omits a failed check.
 func (f *frame) checksByCause() []check {

@@ -8,7 +8,6 @@ import (
 	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/work/directory"
-	"github.com/quorate/quorate/node/internal/work/firstrun"
 	"github.com/quorate/quorate/node/internal/work/sites"
 )
 
@@ -42,14 +41,13 @@ func (f *frame) HasSites() bool {
 // If those fill a short list, a full page is read instead.
 
 func (n *needs) loadDoubt(v *visit) *api.Error {
-	isRoutine := func(t api.Task) bool { return t.AwaitsLink || firstrun.InRoutineVerification(&t, v.now) }
 	filter := api.TaskFilter{States: []string{"unknown"}, Limit: needShown}
 	p, e := v.loadTasks(filter)
-	if p.NextCursor != "" && slices.ContainsFunc(p.Tasks, isRoutine) {
+	if p.NextCursor != "" && slices.ContainsFunc(p.Tasks, v.isRoutineUnknown) {
 		filter.Limit = api.MaxPage
 		p, e = v.loadTasks(filter)
 	}
-	inDoubt := slices.DeleteFunc(p.Tasks, isRoutine)
+	inDoubt := slices.DeleteFunc(p.Tasks, v.isRoutineUnknown)
 	n.routineUnknown = len(p.Tasks) - len(inDoubt)
 	n.Doubt = inDoubt[:min(len(inDoubt), needShown)]
 	n.Verifiers = v.verificationsOf(n.Doubt)

@@ -39,6 +39,7 @@ type stepList struct {
 	Prev, Next string
 	Seq        uint64 // of the newest change
 
+	InDoubt   effectsInDoubt
 	Questions []question
 	Signals   []string // names of the signals that the task waits for
 	Files     []api.File
@@ -108,6 +109,7 @@ func (v *visit) stepsOf(t *api.Task) *stepList {
 	if l.To < len(rows) {
 		l.Next = here(l.Show, l.To)
 	}
+	l.InDoubt = v.effectsInDoubtOf(t.TaskID, openChildrenOf(all))
 	v.nameTools(t.TaskID, l.Rows, all)
 	v.completeSteps(t, l, streamed[max(len(streamed)-outputsShown, 0):])
 	return l
