@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,7 +70,34 @@ func (m maskedValues) masker() func(string) string {
 		}
 	}
 	replacer := strings.NewReplacer(pairs...)
-	return func(text string) string { return m.maskWords(replacer.Replace(text)) }
+	mask := func(text string) string { return m.maskWords(replacer.Replace(text)) }
+	return func(text string) string {
+		masked := mask(text)
+		if masked != text && isJSONContainer(text) && !json.Valid([]byte(masked)) {
+			return replacer.Replace(maskScalars(text, mask)) // a value that is JSON itself spans several scalars
+		}
+		return masked
+	}
+}
+
+func isJSONContainer(text string) bool {
+	return strings.IndexAny(strings.TrimSpace(text), "{[") == 0 && json.Valid([]byte(text))
+}
+
+var jsonScalar = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|-?\d[\d.eE+-]*`)
+
+// maskScalars masks the strings and numbers of valid JSON, so that a handler can still parse it. A masked number becomes a string.
+func maskScalars(text string, mask func(string) string) string {
+	return jsonScalar.ReplaceAllStringFunc(text, func(token string) string {
+		value := token
+		_ = json.Unmarshal([]byte(token), &value) // a number keeps its text
+		masked := mask(value)
+		if masked == value {
+			return token
+		}
+		quoted, _ := json.Marshal(masked) // a string always encodes
+		return string(quoted)
+	})
 }
 
 func isNotInWord(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) && r != '_' }

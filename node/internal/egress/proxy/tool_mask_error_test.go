@@ -63,3 +63,18 @@ func FuzzMaskedErrorStaysJSON(f *testing.F) {
 		}
 	})
 }
+
+func TestErrorTextInJSONStaysJSON(t *testing.T) {
+	mask := maskedValuesOf(t, `{"secret":[1234,"true","a\"é b"]}`).masker()
+	for text, want := range map[string]string{
+		`{"code": "wrong_pin", "got": 1234}`: `{"code": "wrong_pin", "got": "(masked)"}`,
+		`[-1234.5, true, "true", 7]`:         `["-(masked).5", true, "(masked)", 7]`,
+		`{"1234": "a\"\u00e9 b", "n": 1234}`: `{"(masked)": "(masked)", "n": "(masked)"}`,
+		`{"cut": 1234`:                       `{"cut": (masked)`,
+		`1234`:                               `(masked)`,
+	} {
+		if got := mask(text); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
