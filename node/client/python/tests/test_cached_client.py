@@ -38,6 +38,7 @@ class CachedClient(unittest.TestCase):
         def handler(t: quorate.Context) -> list[bool]:
             route = route_of(t)
             owner = t._attempt
+            owner.lease["ledger_format"] = 8
             other = copy.copy(owner)
             other.proxy_clients = set()
             found = [route.possible_caller(caller, Source.THREAD) for caller in (owner, other)]
@@ -45,3 +46,15 @@ class CachedClient(unittest.TestCase):
             return [found[0] is None, found[1] is other, route.possible_caller(other, Source.THREAD) is None]
 
         self.assertEqual(testing.run(app, handler).result(), [True, True, True])
+
+    def test_another_running_task_pays_if_the_nodes_cannot_check_both_classes(self) -> None:
+        app = quorate.App()
+
+        @app.task("ask:model")
+        def handler(t: quorate.Context) -> bool:
+            route = route_of(t)
+            t._attempt.lease["ledger_format"] = 7
+            other = copy.copy(t._attempt)
+            return route.caller(other, Source.CONTEXT) is other
+
+        self.assertTrue(testing.run(app, handler).result())

@@ -93,7 +93,7 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 			return errUnconfirmed(w.Task)
 		case w.Task != c.who.Task && w.Task == c.in.Header.Get(possibleCallerHeader):
 			return refuse("task "+w.Task+", which has another class or none, may be using the client of task "+c.who.Task,
-				"call t.proxy in each task, and create its HTTP client before the task starts a thread")
+				"call t.proxy in each task, and start a queue's consumer outside any task")
 		case c.tasks.Task != "" && w.Task != c.who.Task:
 			return refuse("the call's key may be cached and used by task "+w.Task+", which has another class or none",
 				"if each task uses its own key, run quorate credential put "+c.name+" --keep --while lease, or name the task in the "+taskHeader+" header")

@@ -19,6 +19,7 @@ from .._transport.http import Response
 from .._transport.link import Link
 
 TASK_KEY_FORMAT = 7  # the first ledger format whose nodes all accept task keys
+POSSIBLE_CALLER_FORMAT = 8  # the first whose nodes all check the data class of a possible caller
 
 Caller = Frame | Attempt | None
 
@@ -44,14 +45,18 @@ class Route:
         return self.step if self.step and not self.step.ended else owner
 
     def possible_caller(self, inferred: Caller, source: Source) -> Attempt | None:
-        """Returns another task whose prompt a call of the owner may carry, so that the proxy checks its data class too.
-
-        A thread whose running starter has no client of its own is a queue's consumer, or it uses a cached client.
-        """
+        """Returns another task whose prompt a call of the owner may carry, so that the proxy checks its data class too."""
         other = attempt_of(inferred)
-        if not other or other.reason() or self.path in other.proxy_clients:
+        if not other or not self._may_be_cached(other, source):
             return None
         return None if attempt_of(self.caller(inferred, source)) is other else other
+
+    def _may_be_cached(self, other: Attempt, source: Source) -> bool:
+        """A thread whose running starter has no client of its own is a queue's consumer, or it uses a cached client.
+
+        An asyncio task or a pool's job can always be either, because tasks that find a cache empty together each create a client.
+        """
+        return not other.reason() and (source is not Source.THREAD or self.path not in other.proxy_clients)
 
     def _is_cached(self, owner: Attempt, other: Attempt, source: Source) -> bool:
         """Returns whether another task reuses the client. Its prompts must not be sent under the owner's data class."""
@@ -59,9 +64,12 @@ class Route:
             return True
         if owner.stopped_at <= other.created_at:  # the client has outlived its task, so the program keeps it
             return True
-        if self.path in other.proxy_clients:  # this program creates a client for each task
-            return False
-        return bool(owner.reason()) or (source is Source.CONTEXT and not other.reason())
+        if other.lease.get("ledger_format", 0) < POSSIBLE_CALLER_FORMAT and self._may_be_cached(other, source):
+            return True
+        in_running_task = source is Source.CONTEXT and not other.reason()
+        if self.path in other.proxy_clients:  # a cancelled owner may have left a job in the queue of other's consumer
+            return in_running_task and bool(owner.reason()) and not owner.revoked
+        return in_running_task or bool(owner.reason())
 
 
 def attempt_of(caller: Caller) -> Attempt | None:
