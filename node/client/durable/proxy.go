@@ -107,6 +107,9 @@ func (r *run) wasInterrupted(try *tryResult, began time.Time) bool {
 	if !try.class.Outage || try.class.RateLimited || len(stepErrors(try.failure)) > 0 {
 		return false
 	}
+	if !causes.MayBeInterruptedCall(try.failure) {
+		return false
+	}
 	renewal, _ := r.probeProxy()
 	return renewal.InterruptedCallAge != nil && *renewal.InterruptedCallAge <= time.Since(began).Seconds()
 }

@@ -29,7 +29,7 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 		if !limitEnds || !hasUnsavedCalls {
 			return resp, nil
 		}
-		if req.GetBody == nil { // the request cannot be repeated, so the caller gets the refusal
+		if req.GetBody == nil || hasOwnDeadline(req, caller) { // the request cannot wait, so the caller gets the refusal
 			resp.Header.Del(waitHeader)
 			return resp, nil
 		}
@@ -49,6 +49,13 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 			return nil, err
 		}
 	}
+}
+
+// hasOwnDeadline reports whether a request ends before its attempt. That timeout would fail the step, and so repeat its calls.
+func hasOwnDeadline(req *http.Request, caller *scope) bool {
+	deadline, limited := req.Context().Deadline()
+	ofAttempt, _ := caller.run.Context.Deadline()
+	return limited && !deadline.Equal(ofAttempt)
 }
 
 // sendCounted sends a request once, and records in the caller whether a tool has run.

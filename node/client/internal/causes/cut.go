@@ -24,6 +24,23 @@ func IsCutOff(err error) bool {
 	return closedEarly || errors.Is(err, context.DeadlineExceeded) || outage.OfError(err) != outage.NoFault
 }
 
+// MayBeInterruptedCall reports whether err can be that of a proxied call that was charged or may have run a tool. The proxy
+// marks the response of such a call. A failed connection and a database's error have other causes.
+func MayBeInterruptedCall(err error) bool {
+	for e := range All(err) {
+		if resp := responseOf(e); resp != nil {
+			return len(resp.Header) == 0 || resp.Header.Get(outage.Header) == "false"
+		}
+		if isBrokenCall(e) || isTransientMCPStatus(e) {
+			return true
+		}
+		if isFailedDial(e) || isUnavailable(e) {
+			return false
+		}
+	}
+	return true
+}
+
 func isFailedDial(err error) bool {
 	switch e := err.(type) {
 	case *net.OpError:

@@ -1,10 +1,13 @@
 """The Python worker of typescript/clients/tests/limits.test.mjs. It needs openai-agents."""
 
 import asyncio
+from collections import Counter
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
+from datetime import timedelta
 from typing import Any
 
+import httpx
 import openai
 from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
@@ -86,6 +89,42 @@ def ask(t: quorate.Context, prompt: str) -> str:
         return "".join(chunk.choices[0].delta.content for chunk in chunks)
 
     return t.step("ask", read)
+
+
+@app.task("refund:timed-step")
+async def in_timed_step(t: quorate.AsyncContext) -> list[object]:
+    async with connect(t, "crm") as session:
+
+        async def both() -> list[object]:
+            return [await refunder(session)(t.id), (await session.call_tool("search", {})).isError]
+
+        return await t.step("both", both, timeout="10s")
+
+
+@app.task("refund:timed-call")
+async def with_timed_call(t: quorate.AsyncContext) -> None:
+    """Fails if the wait for a paused tool ends at the client's timeout."""
+    async with connect(t, "crm") as session:
+        await refunder(session)(t.id)
+        with suppress(TimeoutError):
+            await asyncio.wait_for(session.call_tool("search", {}, read_timeout_seconds=timedelta(seconds=5)), 6)
+
+
+tries_by_task: Counter[str] = Counter()
+
+
+@app.task("ask:optional")
+def ask_and_store(t: quorate.Context, store: str) -> str:
+    def both() -> str:
+        body = {"model": "mock", "messages": [{"role": "user", "content": "cut"}], "stream": True}
+        with suppress(httpx.ReadError):
+            t.proxy("openai").http_client().post("/v1/chat/completions", json=body)
+        tries_by_task[t.id] += 1
+        if tries_by_task[t.id] <= 3:
+            httpx.get(store).raise_for_status()
+        return "stored"
+
+    return t.step("store", both)
 
 
 if __name__ == "__main__":

@@ -127,6 +127,8 @@ async def behind_asyncio_task(t, is_starter):
 def fill_cache(t):
     p = t.proxy("openai")
     cache["model"] = model_of(t)
+    cache["http"] = p.http_client()
+    cache["stopped"] = t._attempt.stopped
     cache["async"] = async_client.with_options(base_url=f"{p.base_url}/v1", api_key=p.token, http_client=p.async_http_client())
     gate(t, "hold")
 
@@ -151,6 +153,30 @@ async def with_cached_async_client(t, way):
         return (await asyncio.gather(ask_async(t, cache["async"])))[0]
     model_of(t)
     return await t.step("ask", lambda: ask_async(t, cache["async"]))
+
+
+@app.task("ask:raced-cache")
+async def with_raced_cache(t: quorate.AsyncContext) -> str:
+    model_of(t)  # it has found the cache empty too, but uses the other task's client
+    await asyncio.to_thread(gate, t, "hold")
+    return (await asyncio.gather(ask_async(t, cache["async"])))[0]
+
+
+outside = Consumer()
+outside.run(lambda: None)  # no task has started its thread
+
+
+@app.task("await:cache-owner")
+def await_cache_owner(t: quorate.Context) -> None:
+    cache["stopped"].result()  # the cluster completes a task before its worker knows
+
+
+@app.task("ask:outside")
+def outside_any_task(t: quorate.Context) -> str:
+    try:
+        return outside.run(lambda: cache["http"].get("/v1/models").text)
+    except quorate.Cancelled:
+        return "cancelled"
 
 
 if __name__ == "__main__":

@@ -152,25 +152,29 @@ func TestGoToolLimitRepeatsNoUnsavedCall(t *testing.T) {
 // readingStep returns a handler whose step posts a body, and takes an error event for an outage as the model clients do.
 func readingStep(credential, path, body string) func(context.Context, any) (int, error) {
 	return func(ctx context.Context, _ any) (int, error) {
-		return durable.Do(ctx, "call", func(ctx context.Context) (int, error) {
-			p, err := durable.Proxy(ctx, credential)
-			if err != nil {
-				return 0, err
-			}
-			request, _ := http.NewRequestWithContext(ctx, "POST", p.BaseURL+path, strings.NewReader(body))
-			request.Header.Set("Content-Type", "application/json")
-			request.Close = true
-			response, err := p.HTTPClient.Do(request)
-			if err != nil {
-				return 0, err
-			}
-			defer response.Body.Close()
-			text, err := io.ReadAll(response.Body)
-			if err != nil || response.StatusCode >= 400 || strings.Contains(string(text), "overloaded_error") {
-				return 0, client.Outage(fmt.Errorf("status %d, error %v", response.StatusCode, err))
-			}
-			return len(text), nil
-		})
+		return durable.Do(ctx, "call", readingCall(credential, path, body))
+	}
+}
+
+func readingCall(credential, path, body string) func(context.Context) (int, error) {
+	return func(ctx context.Context) (int, error) {
+		p, err := durable.Proxy(ctx, credential)
+		if err != nil {
+			return 0, err
+		}
+		request, _ := http.NewRequestWithContext(ctx, "POST", p.BaseURL+path, strings.NewReader(body))
+		request.Header.Set("Content-Type", "application/json")
+		request.Close = true
+		response, err := p.HTTPClient.Do(request)
+		if err != nil {
+			return 0, err
+		}
+		defer response.Body.Close()
+		text, err := io.ReadAll(response.Body)
+		if err != nil || response.StatusCode >= 400 || strings.Contains(string(text), "overloaded_error") {
+			return 0, client.Outage(fmt.Errorf("status %d, error %v", response.StatusCode, err))
+		}
+		return len(text), nil
 	}
 }
 

@@ -16,7 +16,7 @@ _wrapping = threading.Lock()
 
 class Hooks(NamedTuple):
     new_call: Callable[[], Any]  # returns the call that receive and post get
-    receive: Callable[[Any, Any], Awaitable[Any]]  # awaits the response, in the caller's task
+    receive: Callable[[Any, Any], Awaitable[Any]]  # makes the request and awaits the response, in the caller's task
     post: Callable[[Any, Any, Any], Awaitable[None]]  # sends a request, in the client's background task
     post_one_way: Callable[[Any, Any], Awaitable[None]]  # sends any other message
 
@@ -56,8 +56,8 @@ def _wrap_client(hooks: Hooks) -> None:
         call = hooks.new_call()
         metadata = copy.copy(metadata) or ClientMessageMetadata()
         metadata._quorate_call = call
-        pending = plain_send(session, request, result_type, request_read_timeout_seconds, metadata, *args, **options)
-        return await hooks.receive(call, pending)
+        arguments = session, request, result_type, request_read_timeout_seconds, metadata, *args
+        return await hooks.receive(call, lambda: plain_send(*arguments, **options))
 
     @functools.wraps(plain_post)
     async def post(transport: Any, context: Any) -> None:

@@ -17,13 +17,14 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from .._core.caller import Source, origin, origin_source
+from .._errors import Cancelled
 from .._tasks.attempt import Attempt
 from .._transport.dial import NETWORK_ERRORS, ConnectError, describe
 from .._transport.http import Response
 from .._transport.link import start
 from . import mcp_calls as _mcp_calls
 from .calls import Caller, Exchange, Route, attempt_of, note_caller
-from .tool_resends import send_until_admitted
+from .tool_resends import send_counted, send_until_admitted
 from .tool_waits import WAIT_HEADER, await_tool, block_for_tool, wait_in_headers
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ def _choose(package: ModuleType | None) -> ModuleType:
 
 @functools.cache
 def _subclass(own: type, *bases: type) -> type:
-    """Adds a package's base classes, which its clients check with isinstance."""
+    """Adds base classes, which a package's clients and the program check with isinstance."""
     return type(own.__name__, (own, *bases), {})
 
 
@@ -88,7 +89,7 @@ class _Transport:
         arguments = request.method, self._path(request), self._headers(request), request.read()
         exchange = self._exchange(request)
         with _sending(self._package, exchange):
-            response = start(send_until_admitted(exchange, self._caller(), lambda: False, *arguments)).result()
+            response = start(send_until_admitted(exchange, self._caller(), *arguments)).result()
             if ending := wait_in_headers(response.headers):
                 block_for_tool(self._caller(), ending)
             return _response(self._package, response, exchange)
@@ -99,10 +100,11 @@ class _Transport:
         exchange = self._exchange(request)
         with _sending(self._package, exchange):
             call = _mcp_calls.sending.get()
-            sending = send_until_admitted(exchange, self._caller(), lambda: bool(call and call.has_returned), *arguments)
-            response = await asyncio.wrap_future(start(sending))
             if call:
+                response, call.must_resend = await asyncio.wrap_future(start(send_counted(exchange, self._caller(), *arguments)))
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
+            else:
+                response = await asyncio.wrap_future(start(send_until_admitted(exchange, self._caller(), *arguments)))
             if ending := wait_in_headers(response.headers):
                 if call:
                     call.ending = ending
@@ -137,8 +139,9 @@ class _Transport:
         if attempt and attempt.reason() and _mcp_calls.is_session_message(request.headers, request.content):
             attempt = None  # a session outlasts the task that has opened it
         if attempt and attempt is not attempt_of(inferred) and (reason := attempt.reason()):
-            # Cancelled is no Exception, so it would end a consumer that other tasks still need.
-            raise self._package.LocalProtocolError(f"this client's task has stopped: {reason}; call t.proxy in each task")
+            # Cancelled alone is no Exception, so it would end a consumer that other tasks still need.
+            stopped = _subclass(self._package.LocalProtocolError, Cancelled)
+            raise stopped(f"this client's task has stopped: {reason}; call t.proxy in each task")
         if attempt:
             attempt.check()
             note_caller(attempt, caller)

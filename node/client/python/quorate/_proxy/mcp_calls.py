@@ -11,7 +11,7 @@ no hook for this, so _introspection/mcp_client.py wraps two of its methods. For 
 
 import contextvars
 import json
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
@@ -21,6 +21,7 @@ from .._core.config import log
 from .._errors import Cancelled, ReleaseError, describe
 from .._introspection.mcp_client import Hooks, wrap_client
 from .calls import Caller
+from .tool_resends import await_resend
 from .tool_waits import WAIT_META, ToolUnavailableError, await_tool, in_adapter, wait_in_meta
 
 CONNECTION_CLOSED = -32000
@@ -33,7 +34,7 @@ class Call:
     is_proxied: bool = False
     ending: ReleaseError | None = None  # of the attempt, if the proxy has asked the task to wait
     has_lost_session: bool = False
-    has_returned: bool = False  # the caller has its result, or has given up
+    must_resend: bool = False  # a limit has refused the request, and the caller waits in place
     error: BaseException | None = None
 
 
@@ -56,10 +57,26 @@ def _new_call() -> Call:
     return Call(origin(), origin_source())
 
 
-async def _receive(call: Call, pending: Any) -> Any:
+async def _request_until_admitted(call: Call, request: Callable[[], Awaitable[Any]]) -> Any:
+    """Each request gets the client's whole timeout, whose error would make the step repeat its earlier calls."""
+    while True:
+        try:
+            result = await request()
+        except Exception:
+            if not (call.must_resend and await await_resend(call.caller)):
+                raise
+        else:
+            if not (call.must_resend and await await_resend(call.caller)):
+                return result
+        call.must_resend = False
+        call.ending = None
+        call.error = None
+
+
+async def _receive(call: Call, request: Callable[[], Awaitable[Any]]) -> Any:
     """Runs in the caller's task."""
     try:
-        result = await pending
+        result = await _request_until_admitted(call, request)
     except Exception as error:
         if call.ending:  # only an ordinary tool call is refused with a result
             await await_tool(call.caller, call.ending)
@@ -68,8 +85,6 @@ async def _receive(call: Call, pending: Any) -> Any:
         if call.error:
             raise call.error from call.error.__cause__
         raise
-    finally:
-        call.has_returned = True
     meta = (result.meta or {}) if in_adapter.get() and getattr(result, "isError", False) else {}
     if meta.get(WAIT_META) == "outage":
         raise ToolUnavailableError("the proxy cannot run the tool now")

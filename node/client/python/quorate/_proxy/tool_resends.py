@@ -1,12 +1,12 @@
 """Lets a call wait for a limit in place.
 
 A limit normally ends the attempt, and the refused step runs again later. That would repeat the tool calls that the same
-function has already made, and under a budget it might never get past them. Everything here runs on the I/O loop.
+function has already made, and under a budget it might never get past them. Requests are sent on the I/O loop.
 """
 
 import asyncio
 import weakref
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from .._core.frames import Frame
@@ -29,36 +29,42 @@ _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDict
 
 
 async def send_until_admitted(
-    exchange: Exchange,
-    caller: Caller,
-    is_abandoned: Callable[[], bool],
-    method: str,
-    path: str,
-    headers: Mapping[str, str],
-    body: bytes,
+    exchange: Exchange, caller: Caller, method: str, path: str, headers: Mapping[str, str], body: bytes
 ) -> Response:
     """Sends a request, and repeats it while a limit refuses it and the caller has unsaved tool calls."""
-    attempt = attempt_of(caller)
-    if not (caller and attempt and attempt.repeatable and method == "POST"):
-        return await exchange.send(method, path, headers, body)
-    calls = _calls.setdefault(caller, _Calls())
     while True:
-        calls.in_flight += 1
-        try:
-            response = await exchange.send(method, path, headers, body)
-        finally:
-            calls.in_flight -= 1
-        calls.tool_ran |= TOOL_RAN_HEADER in response.headers
-        limit_ends = response.headers.get(WAIT_HEADER) == "limit" and "retry-after-ms" in response.headers
-        has_unsaved_calls = calls.tool_ran or calls.in_flight > 0
-        if not (limit_ends and has_unsaved_calls):
-            return response
-        await asyncio.sleep(RESEND_SECONDS)
-        if attempt.reason() or is_abandoned() or _has_ended(caller):
+        response, must_resend = await send_counted(exchange, caller, method, path, headers, body)
+        if not (must_resend and await await_resend(caller)):
             return response
         await exchange.close()
 
 
-def _has_ended(caller: Frame | Attempt) -> bool:
-    """Returns whether the caller's outcome can no longer be saved."""
-    return caller.awaits_tool or (isinstance(caller, Frame) and (caller.ended or caller.has_expired()))
+async def send_counted(
+    exchange: Exchange, caller: Caller, method: str, path: str, headers: Mapping[str, str], body: bytes
+) -> tuple[Response, bool]:
+    """Sends a request once. Also returns whether the caller must wait in place, and send it again."""
+    attempt = attempt_of(caller)
+    if not (caller and attempt and attempt.repeatable and method == "POST"):
+        return await exchange.send(method, path, headers, body), False
+    calls = _calls.setdefault(caller, _Calls())
+    calls.in_flight += 1
+    try:
+        response = await exchange.send(method, path, headers, body)
+    finally:
+        calls.in_flight -= 1
+    calls.tool_ran |= TOOL_RAN_HEADER in response.headers
+    limit_ends = response.headers.get(WAIT_HEADER) == "limit" and "retry-after-ms" in response.headers
+    must_resend = limit_ends and (calls.tool_ran or calls.in_flight > 0)
+    if must_resend and isinstance(caller, Frame) and caller.expiries:  # the step's timeout would repeat its calls
+        del response.headers[WAIT_HEADER]
+        return response, False
+    return response, must_resend
+
+
+async def await_resend(caller: Caller) -> bool:
+    """Pauses, and returns whether the caller's outcome can still be saved."""
+    await asyncio.sleep(RESEND_SECONDS)
+    attempt = attempt_of(caller)
+    if not (caller and attempt) or attempt.reason():
+        return False
+    return not (caller.awaits_tool or (isinstance(caller, Frame) and caller.ended))

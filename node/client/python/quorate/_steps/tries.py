@@ -32,6 +32,7 @@ from .._transport.outages import (
     is_paid_timeout,
     is_rejected_request,
     mark_paid,
+    may_be_interrupted_call,
     status_and_code,
 )
 from .backoffs import MAX_RETRY_SECONDS, Backoffs, Wait
@@ -139,7 +140,7 @@ class Tries:
     async def _check_interruption(self, error: Exception, try_began: float) -> None:
         """Marks an apparent outage if the proxy says that the try's call was charged or may have run a tool."""
         attempt = self._attempt
-        if not attempt.proxy_node:
+        if not attempt.proxy_node or not may_be_interrupted_call(error):
             return
         is_server_error = attempt.outage_of(error) or status_and_code(error)[0] >= 500  # the proxy may have denied an outage
         if not is_server_error or attempt.rate_limit(error) or Uncaught(error).errors:

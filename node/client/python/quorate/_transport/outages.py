@@ -119,6 +119,21 @@ def is_cut_off(error: BaseException) -> bool:
     return not (_response_of(cause) or is_database_error(cause) or any(map(_is_failed_connect, causes(cause))))
 
 
+def may_be_interrupted_call(error: BaseException) -> bool:
+    """Returns whether the error can be that of a proxied call that was charged or may have run a tool.
+
+    The proxy marks the response of such a call. A failed connection and a database's error have other causes.
+    """
+    cause = _decisive_cause(error)
+    if isinstance(cause, BaseExceptionGroup):
+        return any(map(may_be_interrupted_call, cause.exceptions))
+    if cause is None:
+        return True
+    if response := _response_of(cause):
+        return not response.headers or response.headers.get("quorate-outage") == "false"
+    return is_cut_off(error)
+
+
 def mark_paid(error: BaseException) -> None:
     """Notes that the error has ended a stream after its first text, or a call that the proxy reports as interrupted."""
     vars(error)[_PAID] = True

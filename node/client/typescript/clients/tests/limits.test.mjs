@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { App } from "quorate";
 import { eventually, kill, startCluster } from "./proxy/cluster.mjs";
 import { startTools } from "./proxy/origins.mjs";
-import { host, serveHTTP } from "./servers.mjs";
+import { host, refuses, responds, serveHTTP } from "./servers.mjs";
 
 const python = process.env.WORKER_PYTHON;
 const timeout = 120_000;
@@ -123,5 +123,19 @@ test(`a ${python ? "Python" : "TypeScript"} worker obeys the proxy`, async (c) =
   });
   await c.test("a step waits for the end of a spend cap", { timeout }, async () => {
     assert.equal(await resultOf(await submit("ask:stream", "cap")), "Hi");
+  });
+  for (const [name, serve] of Object.entries({ "refused connection": refuses, "status 503": responds(503) })) {
+    await c.test(`an interrupted call does not hide another service's ${name}`, { timeout }, async () => {
+      assert.equal(await resultOf(await submit("ask:optional", `http://${host}:${await serve(c)}`)), "stored");
+    });
+  }
+  await admin(["pause", "--capability", "crm:search"]);
+  await c.test("a step with a timeout gets the refusal, and repeats no refund", { timeout }, async () => {
+    const handle = await submit("refund:timed-step");
+    assert.deepEqual(await resultOf(handle), ["refund done", true]);
+    assert.equal(world.tools.calls.filter(({ task }) => task === handle.id).length, 1);
+  });
+  await c.test(python ? "a wait outlasts the client's timeout" : "a call that has timed out is not sent again", { timeout }, async () => {
+    await resultOf(await submit("refund:timed-call"));
   });
 });

@@ -99,6 +99,20 @@ async function servesOtherTasks(world) {
   for (const way of [...ways, ["ask:cache", "thread"]]) await expectOwnCalls(world, ...way);
 }
 
+async function servesConcurrentTasks({ hold, submit }) {
+  const first = await hold("start:cache", undefined, "internal");
+  const personal = await hold("ask:raced-cache", undefined, "personal");
+  const internal = await hold("ask:raced-cache", undefined, "internal");
+  const finish = ({ handle, release }) => {
+    release();
+    return resultOf(handle).catch(String);
+  };
+  const whileItRuns = await finish(personal);
+  await finish(first);
+  await resultOf(await submit("await:cache-owner"));
+  assert.deepEqual([whileItRuns, await finish(internal)], ["refused", "answered"]);
+}
+
 test(`a ${python ? "Python" : "TypeScript"} worker with one client behind a queue`, async (c) => {
   const world = await setUp(c);
   await c.test("100 tasks pay for their own calls, and no personal prompt passes", { timeout }, () => expectOwnCalls(world, "ask:queue", undefined, 100));
@@ -109,4 +123,8 @@ test(`a ${python ? "Python" : "TypeScript"} worker with one client behind a queu
   await c.test("an asyncio consumer serves other tasks", { timeout }, () => outlastsItsStarter(world, ["ask:asyncio", true], ["ask:asyncio", false]));
   await c.test("a cancelled task's job makes no call, and the consumer continues", { timeout }, () => dropsJobOfCancelledTask(world));
   await c.test("a cached client charges the task that calls it", { timeout }, () => servesOtherTasks(world));
+  await c.test("a cached client serves the tasks that have raced to create it", { timeout }, () => servesConcurrentTasks(world));
+  await c.test("outside any task, the client of a stopped task raises Cancelled", { timeout }, async () => {
+    assert.equal(await resultOf(await world.submit("ask:outside")), "cancelled");
+  });
 });

@@ -63,4 +63,39 @@ app.task("ask:stream", (t, prompt) => {
   });
 });
 
+const isRefused = async (client, options) => (await client.callTool({ name: "search", arguments: {} }, undefined, options)).isError;
+
+app.task("refund:timed-step", async (t) => {
+  const client = await connect(t, "crm");
+  return t.step("both", async () => [await refund(client, t.id), await isRefused(client)], { timeout: "10s" });
+});
+
+// Returns once the fetch of the call that has timed out is over.
+app.task("refund:timed-call", async (t) => {
+  const { baseURL, fetch } = t.proxy("crm");
+  const requests = [];
+  const noteRequest = (...args) => {
+    const response = fetch(...args);
+    if (args[1].method === "POST") requests.push(response);
+    return response;
+  };
+  const client = new Client({ name: "worker", version: "1" });
+  await client.connect(new StreamableHTTPClientTransport(new URL(`${baseURL}/mcp`), { fetch: noteRequest }));
+  t.defer(() => client.close());
+  await refund(client, t.id);
+  await isRefused(client, { timeout: 1000 }).catch(() => {});
+  await Promise.all(requests);
+});
+
+const triesByTask = new Map();
+
+app.task("ask:optional", (t, store) => t.step("store", async () => {
+  const proxy = t.proxy("openai");
+  const body = JSON.stringify({ model: "mock", messages: [{ role: "user", content: "cut" }], stream: true });
+  await proxy.fetch(`${proxy.baseURL}/v1/chat/completions`, { method: "POST", body }).then((response) => response.text()).catch(() => {});
+  triesByTask.set(t.id, (triesByTask.get(t.id) ?? 0) + 1);
+  if (triesByTask.get(t.id) <= 3) throw new Error("cannot store", { cause: await fetch(store) });
+  return "stored";
+}));
+
 await app.run({ slots: 4 });

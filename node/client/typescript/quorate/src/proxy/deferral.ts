@@ -5,7 +5,7 @@ import { NotDoneError, PermanentError, QuorateError } from "../core/errors.js";
 import { type Attempt, circumstancesOf } from "../tasks/attempt.js";
 import { release, type Settlement } from "../tasks/outcome.js";
 import type { Node } from "../transport/cluster.js";
-import { faultOf, minResetMs } from "../transport/outage.js";
+import { faultOf, mayBeInterruptedCall, minResetMs } from "../transport/outage.js";
 
 const probeMs = 2000;
 const proxyDownMs = 1000;
@@ -23,7 +23,7 @@ export async function proxyDown(attempt: Attempt, thrown: unknown): Promise<Sett
 export async function checkInterruption(attempt: Attempt, thrown: unknown, step: string, began: number): Promise<void> {
   if (!attempt.proxyNode || attempt.journal?.failures.causeOf(thrown)) return; // an inner step has asked
   const fault = attempt.faultOf(thrown, step);
-  if (fault?.kind !== "outage" || fault.rateLimit) return;
+  if (fault?.kind !== "outage" || fault.rateLimit || !mayBeInterruptedCall(thrown)) return;
   const renewal = await renewAt(attempt, attempt.proxyNode).catch(() => undefined); // without an answer, it stays an outage
   const ageSeconds = renewal?.interrupted_call_age_seconds ?? Infinity;
   if (ageSeconds * 1000 <= performance.now() - began) attempt.paidErrors.add(thrown);

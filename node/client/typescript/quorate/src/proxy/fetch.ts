@@ -13,7 +13,7 @@ import type { Attempt } from "../tasks/attempt.js";
 import type { Cluster, Node } from "../transport/cluster.js";
 import { outageStatus } from "../transport/foreign.js";
 import { ConnectError } from "../transport/tls.js";
-import { sendUntilAdmitted } from "./tool-resends.js";
+import { OpenRequests, sendUntilAdmitted } from "./tool-resends.js";
 import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
 
 const taskKeyFormat = 7; // the first ledger format whose nodes all accept task keys
@@ -42,6 +42,7 @@ export function sharedProxyOf(cluster: Cluster, credential: string): SharedProxy
 function routeOf(appCluster: Cluster, credential: string, owner?: Frame): Omit<SharedProxy, "token"> {
   const path = `/v1/proxy/${encodeURIComponent(credential)}`;
   const baseURL = appCluster.current.url + path;
+  const open = new OpenRequests();
   return {
     baseURL,
     async fetch(input, init) {
@@ -55,7 +56,8 @@ function routeOf(appCluster: Cluster, credential: string, owner?: Frame): Omit<S
       const body = Buffer.from(await request.arrayBuffer());
       const hasOwnToken = owner !== undefined && keyHeaders.some((name) => request.headers.has(name));
       const call = { cluster, request, body, hasOwnToken, path: path + rest, signal: init?.signal ?? request.signal };
-      if (caller && !isSessionMessage(request, body)) return callInTask(call, frameOf(caller));
+      if (isSessionMessage(request, body)) open.noteSessionMessage(request.headers, body);
+      else if (caller) return open.track(request.headers, body, (isCancelled) => callInTask(call, frameOf(caller), isCancelled));
       // A shared session outlasts the task that has opened it, and any session may be closed after that task.
       const attempt = caller?.attempt.held.aborted ? undefined : caller?.attempt;
       return forward(call, attempt, new Scope(call.signal, request.method === "GET" ? owner?.attempt.held : undefined));
@@ -84,13 +86,13 @@ interface Call {
   hasOwnToken: boolean;
 }
 
-async function callInTask(call: Call, frame: Frame): Promise<Response> {
+async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean): Promise<Response> {
   const { attempt } = frame;
   if (frame.parked) return frame.parked;
   attempt.proxyCallers.add(frame.prefix);
   const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const canWait = call.request.method === "POST" && attempt.releasable;
-  const response = await (canWait ? sendUntilAdmitted(frame, call.signal, send) : send());
+  const response = await (canWait ? sendUntilAdmitted(frame, call.signal, isCancelled, send) : send());
   const wait = response.headers.get(waitHeader);
   const hasLostSession = response.status === 404 && call.request.headers.has("mcp-session-id");
   await noteWait(frame, hasLostSession ? sessionEnded : wait, Number(response.headers.get("retry-after-ms")));

@@ -17,8 +17,37 @@ interface Calls {
 
 const callsByFrame = new WeakMap<Frame, Calls>();
 
+/** The unanswered MCP requests of one fetch. A client that gives up sends a notification, and does not abort the request. */
+export class OpenRequests {
+  readonly #requests = new Set<{ headers: Headers; body: Buffer }>();
+
+  /** `send` gets a function that returns whether the client has given up. */
+  async track(headers: Headers, body: Buffer, send: (isCancelled: () => boolean) => Promise<Response>): Promise<Response> {
+    const request = { headers, body };
+    this.#requests.add(request);
+    return send(() => !this.#requests.has(request)).finally(() => this.#requests.delete(request));
+  }
+
+  noteSessionMessage(headers: Headers, body: Buffer): void {
+    const { method, params } = messageOf(body);
+    if (method !== "notifications/cancelled") return;
+    for (const request of this.#requests) {
+      const isSameSession = request.headers.get("mcp-session-id") === headers.get("mcp-session-id");
+      if (isSameSession && messageOf(request.body).id === params?.requestId) this.#requests.delete(request);
+    }
+  }
+}
+
+function messageOf(body: Buffer): { id?: unknown; method?: unknown; params?: { requestId?: unknown } } {
+  try {
+    return Object(JSON.parse(body.toString()));
+  } catch { // such as the empty body of GET
+    return {};
+  }
+}
+
 /** Sends a POST request, and repeats it while a limit refuses it and the frame has unsaved tool calls. */
-export async function sendUntilAdmitted(frame: Frame, signal: AbortSignal, send: () => Promise<Response>): Promise<Response> {
+export async function sendUntilAdmitted(frame: Frame, signal: AbortSignal, isCancelled: () => boolean, send: () => Promise<Response>): Promise<Response> {
   const calls = callsByFrame.get(frame) ?? { inFlight: 0, toolRan: false };
   callsByFrame.set(frame, calls);
   for (const deadline = performance.now() + maxWaitInPlaceMs; ;) {
@@ -29,9 +58,11 @@ export async function sendUntilAdmitted(frame: Frame, signal: AbortSignal, send:
     const hasUnsavedCalls = calls.toolRan || calls.inFlight > 0;
     if (!limitEnds || !hasUnsavedCalls) return response;
     const refusal = await response.arrayBuffer(); // frees the connection
-    await pause(resendMs, signal);
+    const hasTimeout = frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
+    if (!hasTimeout) await pause(resendMs, signal);
     if (frame.parked) return frame.parked; // a concurrent call has ended the attempt
-    if (frame.closed || performance.now() > deadline) {
+    const isAbandoned = frame.closed || isCancelled();
+    if (hasTimeout || isAbandoned || performance.now() > deadline) {
       response.headers.delete(waitHeader);
       return new Response(refusal, response);
     }

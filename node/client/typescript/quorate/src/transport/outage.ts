@@ -99,6 +99,21 @@ export function isCutOff(thrown: unknown): boolean {
   }
 }
 
+/** Returns whether the error can be that of a proxied call that was charged or may have run a tool. The proxy marks the
+ * response of such a call, but an MCP client drops the headers. A failed connection and a database's error have other causes. */
+export function mayBeInterruptedCall(thrown: unknown): boolean {
+  try {
+    for (const error of chainOf(thrown)) {
+      if (statusOf(error) >= 400) return !headersOf(error) || headerReader(error)("quorate-outage") === "false";
+      if (isCut(error) || isBrokenCall(error)) return true;
+      if (isFailedConnect(error) || isServiceUnavailable(error)) return false;
+    }
+    return true;
+  } catch { // a getter of the error has thrown
+    return true;
+  }
+}
+
 function examine(thrown: unknown, circumstances: Circumstances): Finding {
   try {
     const chain = chainOf(thrown);
@@ -174,9 +189,13 @@ function ofResponse(error: unknown, status: number, text: () => string): Finding
   return { kind: "outage", resetMs: ms > 0 ? ms : 0, rateLimit: status === 429 ? error : undefined };
 }
 
-function headerReader(thrown: unknown): (name: string) => string {
+function headersOf(thrown: unknown): unknown {
   const error = Object(thrown);
-  const headers = Object(error.headers ?? error.responseHeaders ?? error.response?.headers ?? error.$response?.headers);
+  return error.headers ?? error.responseHeaders ?? error.response?.headers ?? error.$response?.headers;
+}
+
+function headerReader(thrown: unknown): (name: string) => string {
+  const headers = Object(headersOf(thrown));
   if (typeof headers.get === "function") return (name) => String(headers.get(name));
   return (name) => String(Object.entries(headers).find(([key]) => key.toLowerCase() === name)?.[1]);
 }

@@ -1,0 +1,82 @@
+//go:build integration
+
+package clustertest_test
+
+import (
+	"context"
+	"io"
+	"net"
+	"net/http"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
+)
+
+func TestToolLimitDoesNotOutlastACallersTimeout(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		worker := m.Nodes[0].ClientWith(m.token)
+		p := durable.SharedProxy(worker, "crm")
+		defer p.HTTPClient.CloseIdleConnections()
+		session := m.connectWith(p.BaseURL, p.HTTPClient)
+		defer session.Close()
+		toolLimits["paused tool"].impose(m)
+		callBoth := func(ctx context.Context) (int, error) {
+			for _, name := range []string{"Files.read/v2", "search"} {
+				if _, err := session.CallTool(ctx, &mcp.CallToolParams{Name: name}); err != nil {
+					return 0, err
+				}
+			}
+			return 2, nil
+		}
+		startDurable(t, worker, m.Go, func(ctx context.Context, _ any) (int, error) {
+			if _, err := durable.Do(ctx, "timed step", callBoth, durable.Timeout(5*time.Second)); err != nil {
+				return 0, err
+			}
+			return durable.Do(ctx, "timed calls", func(ctx context.Context) (int, error) {
+				ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+				defer cancel()
+				return callBoth(ctx)
+			})
+		})
+		m.AwaitState(m.Submit(stepsTask), "completed")
+		m.expectRuns("Files.read/v2", "Files.read/v2")
+	})
+}
+
+func TestInterruptedCallHidesNoOtherOutage(t *testing.T) {
+	unavailable := &http.Response{StatusCode: http.StatusServiceUnavailable, Header: http.Header{"Server": {"store"}}, Body: http.NoBody}
+	for name, failure := range map[string]error{
+		"a refused connection": &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED},
+		"status 503":           client.CheckResponse(unavailable),
+	} {
+		t.Run(name, func(t *testing.T) {
+			runMetered(t, 1, func(w http.ResponseWriter, r *http.Request) {
+				io.Copy(io.Discard, r.Body)
+				w.Header().Set("Content-Type", "text/event-stream")
+				io.WriteString(w, `data: {"type":"content_block_delta","delta":{"type":"text_delta","text":"Hi"}}`+"\n\n")
+				http.NewResponseController(w).Flush()
+				panic(http.ErrAbortHandler)
+			}, func(t *testing.T, m metered) {
+				recovery := time.Now().Add(time.Minute)
+				ask := readingCall("models", "/v1/messages", `{"model":"m","stream":true}`)
+				startDurable(t, m.Nodes[0].ClientWith(m.token), m.Go, func(ctx context.Context, _ any) (int, error) {
+					return durable.Do(ctx, "store", func(ctx context.Context) (int, error) {
+						_, _ = ask(ctx) // the model's text is optional
+						if time.Now().Before(recovery) {
+							return 0, failure
+						}
+						return 1, nil
+					})
+				})
+				id := m.Submit(stepsTask)
+				m.Advance(2 * time.Minute)
+				m.AwaitState(id, "completed")
+			})
+		})
+	}
+}
