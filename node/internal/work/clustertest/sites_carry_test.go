@@ -305,3 +305,27 @@ func TestLinkCarryIsValidatedAndRepeatable(t *testing.T) {
 		}
 	})
 }
+
+func TestUploadWithAResultCanBeErasedOrPurgedAtOnce(t *testing.T) {
+	for name, remove := range map[string]func(way, string){
+		"erase": func(w way, id string) { w.check(nodetest.Err(w.hub.Admin.Erase(w.t.Context(), id, "on request"))) },
+		"purge": func(w way, _ string) {
+			expectBulk(w.t, w.hub.Admin, api.TaskFilter{Action: w.plain}, bulkOf(api.BulkPurge), "1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLinked(t, nodetest.Options{Shards: 2}, func(t *testing.T, l *linked) {
+				w := l.up()
+				l.hub.Advance(3 * time.Minute)
+				id := w.origin.Submit(w.spec(w.plain, "k"))
+				copied := w.work(w.plain)
+				w.complete(copied, `"secret"`)
+				w.expectResult(id, `"secret"`)
+				remove(w, copied.TaskID)
+				if open := l.openCarriers(); open != 0 {
+					t.Errorf("%d carriers still have the result, want 0", open)
+				}
+			})
+		})
+	}
+}

@@ -146,6 +146,8 @@ func (n *Tasks) readAncestor(id ledger.TaskID, p *retentionPolicy) (x ancestor, 
 		return x, nil
 	case err != nil:
 		return x, err
+	case t.Action == api.CarrierAction && state == ledger.StateCompleted: // it is about to be deleted
+		return x, nil
 	case t.Action == api.CarrierAction && n.awaitsOnlyClose(id, state):
 	case t.CompletedAt == nil:
 		x.neededUntil = stillNeeded

@@ -157,6 +157,7 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			case ancestors.anyUnfinished(a.UndoCallers, a.CompletedMillis):
 				return nil, nil, errUndoOwed(q.ID, a.UndoCallers[0])
 			}
+			n.awaitClose(ctx, a.CompletedMillis, a.Carriers...)
 			carriers, unreported, err := n.finishedCarriers(ctx, q.ID, a.Carriers)
 			if err != nil {
 				return nil, nil, err

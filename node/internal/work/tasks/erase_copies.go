@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"slices"
+	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
@@ -86,10 +87,32 @@ func (a *derivedResponse) describeCopy(t *task.Task) {
 	if !t.Steps.Owned || source.IsZero() || slices.Contains(p.Ancestors, source) {
 		return
 	}
+	a.CompletedMillis = t.CompletedMillis
 	a.Carriers = append([]ledger.TaskID{t.Spec.Parent}, t.Steps.AllCallers()...)
 	if source.Shard() == spec.ControlShard && source[descendantByte] == 0 {
 		source[descendantByte] = 1
 		a.Sources = []ledger.TaskID{source}
+	}
+}
+
+// carrierCloseWait is how long after a copy's end an erasure or a purge waits for its carrier. A link that has reported
+// a result delays the close by half a second, to send it with its next upload.
+const carrierCloseWait = 2 * time.Second
+
+// awaitClose waits for the leased carriers of a copy that has just ended, unless they have nothing to erase. It ignores
+// errors, because its caller reads the carriers again.
+func (n *Tasks) awaitClose(ctx context.Context, copyEndedMillis int64, carriers ...ledger.TaskID) {
+	for _, id := range carriers {
+		wait := carrierCloseWait - time.Duration(max(n.LedgerMillis()-copyEndedMillis, 0))*time.Millisecond
+		if wait <= 0 {
+			return
+		}
+		t, _ := n.readTask(ctx, id)
+		state, _ := ledger.ParseState(t.State)
+		leased := state == ledger.StateAssigned || state == ledger.StateRunning
+		if t.Action == api.CarrierAction && leased && !n.awaitsOnlyClose(id, state) {
+			_, _ = n.Task(ctx, t.TaskID, wait)
+		}
 	}
 }
 

@@ -120,6 +120,10 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *a
 		return open[session]
 	}
 	for _, x := range items {
+		if IsCopy(x.Task) && x.CompletedAt != nil {
+			carrier, _ := ledger.ParseTaskID(x.ParentTaskID) // a node has rendered it
+			b.tasks.awaitClose(ctx, x.CompletedAt.UnixMilli(), carrier)
+		}
 		workflow := ancestors.neededBy(x.Task)
 		switch {
 		case x.RollbackFailed, x.Role == task.RoleSaga.String() && x.State == "failed":
