@@ -1,11 +1,11 @@
 // Checks the private parts of a framework at their first use, so that an update which removes one fails clearly.
 
 import { readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 import { current } from "../core/current.js";
 import { PermanentError } from "../core/errors.js";
 import type { Frame } from "../steps/frame.js";
+import { requireFrom } from "./require.js";
 
 export interface Framework {
   name: string;
@@ -32,7 +32,7 @@ function versionIn(directory: string, name: string): string | undefined {
 function installedVersion(framework: Framework): string | undefined {
   if (versions.has(framework)) return versions.get(framework);
   try {
-    versions.set(framework, versionIn(dirname(createRequire(import.meta.url).resolve(framework.name)), framework.name));
+    versions.set(framework, versionIn(dirname(requireFrom(import.meta.url).resolve(framework.name)), framework.name));
   } catch {
     versions.set(framework, undefined);
   }

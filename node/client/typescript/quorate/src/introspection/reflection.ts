@@ -3,10 +3,10 @@
 // It uses an inspector session within the process, which is synchronous and opens no port. The session starts at its first use.
 
 import type { Debugger, Runtime, Session } from "node:inspector";
-import { createRequire } from "node:module";
 import { runInThisContext } from "node:vm";
 import type { Variables } from "../steps/tool-state/enclosing.js";
 import type { PrivateFields } from "../steps/tool-state/snapshot.js";
+import { requireFrom } from "./require.js";
 
 export interface Scope {
   /** It is the top level of a file. */
@@ -42,7 +42,7 @@ export function canReflect(): boolean {
   if (hasConnected) return session !== undefined;
   hasConnected = true;
   try {
-    const inspector = createRequire(process.execPath)("node:inspector") as { Session: typeof Session }; // a bundle may have no import.meta.url
+    const inspector = requireFrom(process.execPath)("node:inspector") as { Session: typeof Session }; // a bundle may have no import.meta.url
     session = new inspector.Session();
     session.connect();
     if (scopesOf(post).length === 0) session = undefined;
