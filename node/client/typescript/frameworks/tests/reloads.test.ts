@@ -138,3 +138,33 @@ describe.for(adapters.slice(0, 2))("%s in a map", ([, adapter]) => {
     })).toBe("cancelled");
   });
 });
+
+describe.for(adapters.slice(0, 2))("%s in a step that sets data between two runs", ([, adapter]) => {
+  test.for([["new", "accepted"], ["cancelled", "cancelled"]])("a status that is reloaded as %s ends as %s", async ([reloaded, expected]) => {
+    let stored = "new";
+    expect(await afterWait(async (t) => {
+      const order = { status: stored };
+      let status = stored;
+      await t.step("decide", async () => {
+        await adapter(t, { tools: { read: () => [order.status, status] } })(["read"]);
+        order.status = "in review";
+        status = "in review";
+        await adapter(t, { tools: { accept: () => [order.status = "accepted", status = "accepted"] } })(["accept"]);
+      });
+      stored = reloaded;
+      return [order.status, status];
+    })).toEqual([expected, expected]);
+  });
+
+  test("restores the items of a list that the step has created", async () => {
+    expect(await afterWait(async (t) => {
+      const order: { id: number; lines?: string[] } = { id: 1 };
+      await t.step("fill", async () => {
+        await adapter(t, { tools: { read: () => order.id } })(["read"]);
+        order.lines = [];
+        await adapter(t, { tools: { add: () => order.lines?.push("tea") } })(["add"]);
+      });
+      return order.lines;
+    })).toEqual(["tea"]);
+  });
+});

@@ -3,7 +3,7 @@
 import { pack } from "../../core/framework-values.js";
 import { isAtom, isInstance, type Kind } from "../../core/shapes.js";
 import { fingerprintOf } from "../identity.js";
-import { containersIn, digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
+import { anyOf, containersIn, digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
 import { type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
 
 /** Patches are stored in steps, so their format is frozen. */
@@ -169,11 +169,13 @@ export class Differ {
   private edit(before: Snapshot, after: Snapshot, path: string): Edit | undefined {
     if (after.items) return this.withListOrigin(before, this.editList(before.items ?? [], after, path));
     const fields: NonNullable<Edit["fields"]> = [];
+    const first = this.rules.isNamed ? undefined : this.origins.firstSeen(before.value);
     const add = (key: unknown, patch: Patch): void => {
       const origin = this.origins.note(before.value, key, () => before.fields?.get(key));
+      const starts = first ? [origin, first.fields?.get(key)] : [origin];
       if (!this.hasOrigins(before)) fields.push([pack(key), patch]);
-      else if (before.fields && !isInPlace(patch)) fields.push([pack(key), patch, digestOf(origin, !this.rules.isNamed, patch)]);
-      else if (origin && origin.value === after.fields?.get(key)?.value) fields.push([pack(key), patch, kindDigestOf(origin)]);
+      else if (before.fields && !isInPlace(patch)) fields.push([pack(key), patch, anyOf(starts.map((start) => digestOf(start, !this.rules.isNamed, patch)))]);
+      else if (origin && origin.value === after.fields?.get(key)?.value) fields.push([pack(key), patch, anyOf(starts.map(kindDigestOf))]);
       else fields.push([pack(key), patch]);
     };
     for (const key of before.fields?.keys() ?? []) if (!after.fields?.has(key) && isAtom(key)) add(key, { remove: true });

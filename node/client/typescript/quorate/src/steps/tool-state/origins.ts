@@ -2,18 +2,22 @@
 //
 // The origin of a field is its value just before a tool first changes it in an attempt. Later changes, by tools or by the
 // handler, do not affect it. A patch has the origin's digest, and a replay compares that with its own origin.
+//
+// A step may set the field between two tools, and a replay skips that step. Without toolState, the patch therefore also has
+// the digest of the value that the attempt's first tool saw, and either may match.
 
 import { unpack } from "../../core/framework-values.js";
 import { isAtom, kindOf } from "../../core/shapes.js";
 import { fingerprintOf } from "../identity.js";
 import type { Patch } from "./diff.js";
-import type { Snapshot } from "./snapshot.js";
+import { shared, type Snapshot } from "./snapshot.js";
 
 /** The key under which a list is its own field. */
 export const listKey = Symbol("list");
 const lengthPrefix = "length:";
 const kindPrefix = "kind:";
 const changedPrefix = "changed:";
+const separator = "|"; // between alternative digests
 
 /** The digest that a saved change expects, and for a field, the patch that the digest belongs to. */
 export interface Expected {
@@ -63,7 +67,13 @@ export function kindDigestOf(node: Snapshot | undefined): string {
   return kindPrefix + kindOf(node?.value);
 }
 
+/** Returns a digest that matches the value of each argument. */
+export function anyOf(alternatives: string[]): string {
+  return [...new Set(alternatives)].join(separator);
+}
+
 export function hasDigest(node: Snapshot | undefined, digest: string, patch?: Patch): boolean {
+  if (digest.includes(separator)) return digest.split(separator).some((each) => hasDigest(node, each, patch));
   if (digest.startsWith(kindPrefix)) return kindDigestOf(node) === digest;
   return digestOf(node, digest.startsWith(lengthPrefix) || digest.startsWith(changedPrefix), patch) === digest;
 }
@@ -84,7 +94,7 @@ export function* containersIn(nodes: Iterable<Snapshot>): Generator<Snapshot> {
 /** Returns the list as it was at the length in the digest, if the handler has added to it since `earlier` and passed that length. */
 function grownTo(digest: string, earlier: Snapshot | undefined, later: Snapshot | undefined): Snapshot | undefined {
   if (!digest.startsWith(lengthPrefix) || !earlier?.items || !later?.items) return undefined;
-  const length = Number(digest.slice(lengthPrefix.length));
+  const length = Number.parseInt(digest.slice(lengthPrefix.length));
   return earlier.items.length < length && length < later.items.length ? { ...later, items: later.items.slice(0, length) } : undefined;
 }
 
@@ -97,6 +107,21 @@ export class Origins {
   private readonly replacements = new WeakSet<object>();
   /** For each container, the keys that have begun with another value than in the first run. */
   private readonly reloaded = new WeakMap<object, Set<unknown>>();
+  private readonly seen = new WeakMap<object, Snapshot>();
+
+  /** Notes the containers that no tool has reached before. */
+  noteSeen(nodes: Iterable<Snapshot>): void {
+    for (const node of nodes) {
+      if (!node.kind || node.stamp === shared || this.seen.has(Object(node.value))) continue;
+      this.seen.set(Object(node.value), node);
+      this.noteSeen(membersOf(node));
+    }
+  }
+
+  /** Returns the container as the first tool that reached it saw it. */
+  firstSeen(container: unknown): Snapshot | undefined {
+    return this.seen.get(Object(container));
+  }
 
   /** Returns the field's origin. That is the result of `read` if no tool has changed the field before. */
   note(container: unknown, key: unknown, read: () => Snapshot | undefined): Snapshot | undefined {

@@ -10,7 +10,7 @@ import type { Frame, StepCode } from "../frame.js";
 import { Differ, type Edit, holderOf, type Patch } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import { ToolLog } from "./log.js";
-import { digestOf, hasDigest, now } from "./origins.js";
+import { anyOf, digestOf, hasDigest, now } from "./origins.js";
 import { Patcher, type Restoration } from "./patch.js";
 import { type Snapshot, snapshotOf, Snapshots } from "./snapshot.js";
 import { type Change, type Edits, timelineOf } from "./timeline.js";
@@ -31,6 +31,8 @@ class Assignments {
   readonly values = new Map<string, Set<unknown>>();
   /** By name, the value that the handler has loaded again, and that no saved change may replace. */
   readonly reloaded = new Map<string, unknown>();
+  /** By name, the value that the first tool with that variable saw. */
+  readonly firstSeen = new Map<string, Snapshot>();
   /** For each changed copy that tools have assigned, the handler's value from which it descends. */
   private readonly origins = new WeakMap<object, Snapshot>();
 
@@ -106,7 +108,12 @@ export class Search {
   }
 
   snapshots(): Map<string, Snapshot> {
-    return new Map([...this.variables()].map(([name, value]) => [name, name === contextName ? this.copies.ofContext(value) : this.copies.of(name, value)]));
+    const nodes = new Map([...this.variables()].map(([name, value]) => [name, name === contextName ? this.copies.ofContext(value) : this.copies.of(name, value)]));
+    timelineOf(this.caller.attempt).origins.noteSeen(nodes.values());
+    for (const [name, node] of nodes) {
+      if (!this.assigned.firstSeen.has(name)) this.assigned.firstSeen.set(name, node);
+    }
+    return nodes;
   }
 
   compare(before: Map<string, Snapshot>, now: Map<string, Snapshot>): Edits | undefined {
@@ -123,7 +130,7 @@ export class Search {
     const patch = this.differ.ofVariable(before, after, name || "context", values !== undefined);
     if (!patch?.assigns) return patch;
     const origin = this.assigned.originOf(name, before.value, () => before);
-    if (origin) patch.was = digestOf(origin, true, assignmentIn(patch));
+    if (origin) patch.was = anyOf([origin, this.assigned.firstSeen.get(name)].map((start) => digestOf(start, true, assignmentIn(patch))));
     this.assigned.add(name, after.value, assignmentIn(patch), origin);
     return patch;
   }
