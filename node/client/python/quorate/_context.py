@@ -107,7 +107,7 @@ class _BaseContext:
 
     def _caller(self) -> str:
         caller = origin()
-        return caller.name if isinstance(caller, Frame) else ""
+        return (caller.checkpoint_owner or caller.name) if isinstance(caller, Frame) else ""
 
     def _is_done(self, step: str) -> bool:
         return bool(step) and self._attempt.open_steps().is_done(step)

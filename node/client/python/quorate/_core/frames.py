@@ -62,6 +62,7 @@ class Frame:
         self.rename_question: Callable[[Frame], str] | None = parent.rename_question if parent else None
         self.has_inner = False
         self.claimed: list[str] | None = None  # if set, collects the names of the inner operations that share its Names
+        self.checkpoint_owner = ""  # if set, the step whose checkpoint it uses instead of its own
         self.call: tuple[Any, tuple[Any, ...]] | None = None  # its function and arguments
         self.thread: concurrent.futures.Future[Any] | None = None  # runs its plain function for an async handler
         self.tries = 0  # calls of its function

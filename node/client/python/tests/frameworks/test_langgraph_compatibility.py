@@ -82,6 +82,35 @@ class Names(test_langgraph_tools.Case):
 
         self.assertEqual((self.start(handler).result(), self.calls["mail"]), (["in stock"], 1))
 
+    def test_a_graph_runs_in_a_step_with_a_long_name(self) -> None:
+        def handler(t: quorate.Context) -> Any:
+            graph = durable(agent(ToolNode([self.mail]), [[call("mail", id="call_" + "x" * 24)]], self.saver))
+            return t.step("n" * 180, lambda: texts(graph.invoke(INPUT, CONFIG)))
+
+        async def concurrent(t: quorate.AsyncContext) -> Any:
+            async def invoke() -> Any:
+                return texts(await graph.ainvoke(INPUT, CONFIG))
+
+            graph = durable(agent(ToolNode([self.mail]), [[call("mail", id="call_" + "x" * 24)]], self.saver))
+            return await t.step("n" * 180, invoke)
+
+        for each in handler, concurrent:
+            self.setUp()
+            with self.subTest(each.__name__), self.assertLogs("quorate", "WARNING") as logs:
+                self.assertEqual((self.start(each).result(), self.calls), (["sent"], {"mail": 1}))
+                self.assertIn("may run again", str(logs.output))
+
+    def test_a_tools_checkpoint_belongs_to_the_graphs_step(self) -> None:
+        def handler(t: quorate.Context) -> Any:
+            def next_page() -> int:
+                """Continues after the previous call."""
+                t.save_step_checkpoint((t.step_checkpoint or 0) + 1)
+                return t.step_checkpoint
+
+            return texts(durable(agent(ToolNode([next_page]), [[call("next_page")]] * 2, self.saver)).invoke(INPUT, CONFIG))
+
+        self.assertEqual(self.start(handler).result(), ["1", "2"])
+
 
 class Nodes(test_langgraph_tools.Case):
     def test_a_subclass_keeps_its_attributes(self) -> None:

@@ -10,6 +10,8 @@ from langgraph import types
 from ..._steps.steps import Steps
 
 PART_CHARS = 512 << 10  # a step holds at most 1 MiB
+DIGEST_CHARS = 16
+PART_SUFFIX_BYTES = len("/!part:") + DIGEST_CHARS  # that a part adds to the name of its step
 _RECORDS = ("StateSnapshot", "PregelTask", "GraphOutput")  # of langgraph.types
 _TYPE = "__quorate_type__"
 
@@ -65,7 +67,7 @@ class Records:
 
 
 def digest(text: str) -> str:
-    return hashlib.sha256(text.encode()).hexdigest()[:16]
+    return hashlib.sha256(text.encode()).hexdigest()[:DIGEST_CHARS]
 
 
 def _pack(value: Any) -> Any:

@@ -29,9 +29,9 @@ from ..._errors import Cancelled
 from ..._introspection.langgraph_members import Chunks, Positions, noting_chunks
 from ..._steps.history import Json
 from ..._steps.middleware import around_step
-from ..._steps.operations import MAX_STEPS
+from ..._steps.operations import MAX_NAME_BYTES, MAX_STEPS
 from ..._steps.steps import Steps
-from .records import Records, digest
+from .records import PART_SUFFIX_BYTES, Records, digest
 from .state import GraphState
 
 MAX_EAGER_STEPS = 1000  # of a task's tool calls
@@ -69,6 +69,7 @@ class Tools:
         continues: The try continues the thread's latest run, so the calls of the task's earlier graph steps count too.
         has_scopes: The operations inside a tool are named below its step. Without tool_state, they are named below the
             graph's step, because a worker of version 0.4 may take the task over, and would repeat them under another name.
+            For the same reason, the tool then uses the checkpoint of the graph's step.
         has_chunks: The caller streams the chunks that tools write.
     """
 
@@ -220,7 +221,12 @@ class NodeRun:
         name = self._name(call)
         if saved := self._finished.get(name):
             return self._replay(saved)
-        frame = self._new_frame(f"{self._tools.frame.name}/{name}")
+        full_name = f"{self._tools.frame.name}/{name}"
+        if not self.state and len(full_name.encode()) + PART_SUFFIX_BYTES > MAX_NAME_BYTES:
+            message = "step %r of task %s may run again, because its name is too long to save it; shorten the enclosing names"
+            log.warning(message, full_name, self._steps._attempt.id)
+            return work() if self._steps.is_blocking else await work()
+        frame = self._new_frame(full_name)
         with self._running(frame):
             try:
                 output, leaves_graph = await self._perform(frame, work, is_threaded)
@@ -293,6 +299,8 @@ class NodeRun:
         frame = Frame(self._caller, names, self._steps.operations.valid(name), "", self._tools.frame.branch)
         frame.tries = 1
         frame.claimed = []
+        if self._caller and not self._tools.has_scopes:
+            frame.checkpoint_owner = self._caller.checkpoint_owner or self._caller.name
         self._tools.frame.has_inner = True
         return frame
 
