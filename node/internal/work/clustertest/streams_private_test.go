@@ -17,6 +17,7 @@ var privateCases = []struct{ name, value, shown string }{
 	{"tool/a/!context", `{"changes":["secret"]}`, `""`},
 	{"tool/a/!context~2", `{"changes":["secret"]}`, `""`},
 	{"tool/a/!part/0f", `"c2VjcmV0"`, `""`},
+	{"shop/guardrail/tool/a/b~2/!context", `{"changes":["secret"]}`, `""`},
 	{"!part/0f", `"c2VjcmV0"`, `""`},
 	{"tool/b", `{"result":[12345678901234567890,"x"],"changes":["secret"],"!private":["changes"]}`, `{"result":[12345678901234567890,"x"]}`},
 	{"!tool:c", `{"result":{"output":1,"changes":["secret"]},"!private":["result.changes","result.output.x","absent.x"]}`, `{"result":{"output":1}}`},
@@ -25,6 +26,8 @@ var privateCases = []struct{ name, value, shown string }{
 	{"tool/own", `{"result":"Hi!","changes":["mine"]}`, ""},
 	{"tool/a/context", `{"z":"Hi!","a":{"!private":["b"],"b":1}}`, ""},
 	{"tool/a/!contextual", `{"!private":true}`, ""},
+	{"!context", `"mine"`, ""},
+	{"chat/!context~2", `"mine"`, ""},
 	{"wow!context", `["!private"]`, ""},
 	{"part/0f", `"cmVzdWx0"`, ""},
 }

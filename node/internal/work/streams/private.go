@@ -13,7 +13,7 @@ import (
 const privateMembers = "!private"
 
 // privateStep matches the names of the steps in which the SDKs save a tool's state, or a part of it.
-var privateStep = regexp.MustCompile(`(^|/)!(context(~\d+)?|part/[^/]+)$`)
+var privateStep = regexp.MustCompile(`(?s)(^|/)(tool/.*/!context(~\d+)?|!part/[^/]+)$`)
 
 // ForTicket returns the event without the state that a framework adapter has saved in its step.
 //
