@@ -1,11 +1,16 @@
 package durable
 
-// A limit normally ends the attempt, and the refused step runs again later. That would repeat the tool calls that the same
+// A limit normally ends the attempt, and the refused step runs again later. That would repeat the calls that the same
 // function has already made, and under a budget it might never get past them. Such a function's call waits in place.
 
 import (
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 )
 
 // toolRanHeader marks the response to a call whose tool may have run.
@@ -14,18 +19,21 @@ const toolRanHeader = "Quorate-Tool-Ran"
 // resendInterval is the pause between the requests of a call that waits in place.
 const resendInterval = 2 * time.Second
 
-// sendUntilAdmitted sends a request, and repeats it while a limit refuses it and the caller has unsaved tool calls.
+// sendUntilAdmitted sends a request, and repeats it while a limit refuses it and the caller has unsaved calls.
 func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*http.Response, error) {
 	if req.Method != http.MethodPost || !repeatable(caller.run.Lease.Guarantee) {
 		return t.send(req, caller)
 	}
-	for {
+	for waited := false; ; waited = true {
 		resp, othersInFlight, err := t.sendCounted(req, caller)
 		if err != nil {
 			return nil, err
 		}
+		if waited {
+			caller.limitWaits.Add(-1)
+		}
 		limitEnds := resp.Header.Get(waitHeader) == "limit" && resp.Header.Get("Retry-After-Ms") != ""
-		hasUnsavedCalls := othersInFlight || caller.toolRan.Load()
+		hasUnsavedCalls := othersInFlight || caller.hasUnsaved.Load()
 		if !limitEnds || !hasUnsavedCalls {
 			return resp, nil
 		}
@@ -33,6 +41,7 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 			resp.Header.Del(waitHeader)
 			return resp, nil
 		}
+		caller.limitWaits.Add(1)
 		_ = resp.Body.Close() // it is not read
 		select {
 		case <-time.After(resendInterval):
@@ -58,12 +67,43 @@ func hasOwnDeadline(req *http.Request, caller *scope) bool {
 	return limited && !deadline.Equal(ofAttempt)
 }
 
-// sendCounted sends a request once, and records in the caller whether a tool has run.
+// sendCounted sends a request once, and records in the caller whether a tool has run or a model has answered.
 func (t *proxyTransport) sendCounted(req *http.Request, caller *scope) (_ *http.Response, othersInFlight bool, _ error) {
 	caller.callsInFlight.Add(1)
 	resp, err := t.send(req, caller)
-	if err == nil && resp.Header.Get(toolRanHeader) != "" {
-		caller.toolRan.Store(true)
+	if err == nil && !caller.hasUnsaved.Load() && didWork(req, resp) {
+		caller.hasUnsaved.Store(true)
 	}
 	return resp, caller.callsInFlight.Add(-1) > 0, err
+}
+
+// didWork reports whether a tool may have run, or a request outside MCP has succeeded.
+func didWork(req *http.Request, resp *http.Response) bool {
+	if resp.Header.Get(toolRanHeader) != "" {
+		return true
+	}
+	if resp.StatusCode >= http.StatusMultipleChoices || req.GetBody == nil {
+		return false
+	}
+	body, err := req.GetBody()
+	if err != nil {
+		return false
+	}
+	defer body.Close()
+	var message struct{ JSONRPC string }
+	return json.NewDecoder(body).Decode(&message) != nil || message.JSONRPC == ""
+}
+
+// abandonedWait returns the error that replaces err if the function of s has abandoned a wait in place, and otherwise nil.
+func (s *scope) abandonedWait(err error) error {
+	if err == nil || s.limitWaits.Load() == 0 || s.run.Context.Err() != nil {
+		return nil
+	}
+	marks := client.Failure(err, nil)
+	isDecided := marks.NoRetry || marks.NotDone || marks.Verdict == api.VerdictRelease
+	if isDecided || len(stepErrors(err)) > 0 {
+		return nil
+	}
+	return client.Permanent(fmt.Errorf("a tool call was abandoned while it waited for a budget, a quota or a pause, "+
+		"and a retry would repeat earlier calls; give each call its own step: %v", err)) // err must not pass for an outage
 }

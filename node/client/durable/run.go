@@ -282,6 +282,11 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	r.mu.finished = true
 	r.reconsider()
 	endedItself := r.Context.Err() == nil && r.mu.release == nil && r.mu.suspending == nil
+	if err := r.mu.root.abandonedWait(r.mu.handlerErr); err != nil && s.Verdict != api.VerdictComplete {
+		failed := client.Failure(err, nil)
+		failed.TaskID, failed.Epoch = s.TaskID, s.Epoch
+		*s = failed
+	}
 	r.noteUncaught(s)
 	r.noteOutage(s)
 	r.warnOfFinalOutage(s)

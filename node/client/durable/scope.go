@@ -56,7 +56,8 @@ type scope struct {
 
 	// These describe the proxied calls of its own function; see proxy_resend.go.
 	callsInFlight atomic.Int32
-	toolRan       atomic.Bool
+	hasUnsaved    atomic.Bool  // a tool has run, or a model has answered
+	limitWaits    atomic.Int32 // calls that wait in place, or have abandoned that wait
 
 	begun  int            // operations that have started directly inside it
 	blocks map[string]int // calls of Reserve inside it, by digest

@@ -71,6 +71,7 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 		if last.failure == nil {
 			return last, nil
 		}
+		last.failure = cmp.Or(s.abandonedWait(last.failure), last.failure)
 		marks := client.Failure(last.failure, nil)
 		if marks.Verdict == api.VerdictRelease || effect && marks.NotDone { // these are about the task
 			return last, last.failure

@@ -110,6 +110,32 @@ async def with_timed_call(t: quorate.AsyncContext) -> None:
             await asyncio.wait_for(session.call_tool("search", {}, read_timeout_seconds=timedelta(seconds=5)), 6)
 
 
+@app.task("refund:impatient")
+async def impatient(t: quorate.AsyncContext, caller: str) -> None:
+    async with connect(t, "crm") as session:
+
+        async def both() -> None:
+            await refunder(session)(t.id)
+            await asyncio.wait_for(session.call_tool("search", {}), 3)
+
+        await (t.step("both", both) if caller == "step" else both())
+
+
+@app.task("ask:then-search")
+async def ask_then_search(t: quorate.AsyncContext) -> str:
+    async with connect(t, "crm") as session:
+
+        async def both() -> str:
+            body = {"model": "mock", "messages": [{"role": "user", "content": "plan"}], "stream": True}
+            await t.proxy("openai").async_http_client().post("/v1/chat/completions", json=body)
+            try:
+                return str(await asyncio.wait_for(session.call_tool("search", {}), 3))
+            except TimeoutError:
+                return "gave up"
+
+        return await t.step("both", both)
+
+
 tries_by_task: Counter[str] = Counter()
 
 

@@ -7,12 +7,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/durable"
 )
@@ -46,6 +48,54 @@ func TestToolLimitDoesNotOutlastACallersTimeout(t *testing.T) {
 		m.AwaitState(m.Submit(stepsTask), "completed")
 		m.expectRuns("Files.read/v2", "Files.read/v2")
 	})
+}
+
+func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
+	for _, name := range []string{"step", "handler", "model"} {
+		t.Run(name, func(t *testing.T) {
+			runCRM(t, newEra, func(t *testing.T, m *crm) {
+				origin := m.NewHost().Serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }))
+				m.ok(m.Admin.PutCredential(t.Context(), api.NewCredential{
+					Name: "models", Origin: origin, Secret: upstreamSecret, While: api.WhileTask,
+					Header: "X-Api-Key: @-", Allow: []string{"POST /v1/messages"},
+				}))
+				worker := m.Nodes[0].ClientWith(m.token)
+				p := durable.SharedProxy(worker, "crm")
+				defer p.HTTPClient.CloseIdleConnections()
+				session := m.connectWith(p.BaseURL, p.HTTPClient)
+				defer session.Close()
+				toolLimits["paused tool"].impose(m)
+				var runs atomic.Int32
+				callBoth := func(ctx context.Context) (_ int, err error) {
+					runs.Add(1)
+					if name == "model" {
+						_, err = readingCall("models", "/v1/messages", `{"model":"m"}`)(ctx)
+					} else {
+						_, err = session.CallTool(ctx, &mcp.CallToolParams{Name: "Files.read/v2"})
+					}
+					if err != nil {
+						t.Errorf("the first call: %v", err)
+					}
+					ctx, cancel := context.WithCancel(ctx)
+					defer time.AfterFunc(5*time.Second, cancel).Stop()
+					_, err = session.CallTool(ctx, &mcp.CallToolParams{Name: "search"})
+					return 0, err
+				}
+				startDurable(t, worker, m.Go, func(ctx context.Context, _ any) (int, error) {
+					if name == "handler" {
+						return callBoth(ctx)
+					}
+					return durable.Do(ctx, "both", callBoth)
+				})
+				id := m.Submit(stepsTask)
+				m.Advance(time.Minute)
+				if got := runs.Load(); got != 1 {
+					t.Fatalf("the function ran %d times, want 1", got)
+				}
+				m.AwaitState(id, "failed")
+			})
+		})
+	}
 }
 
 func TestInterruptedCallHidesNoOtherOutage(t *testing.T) {

@@ -101,7 +101,8 @@ class _Transport:
         with _sending(self._package, exchange):
             call = _mcp_calls.sending.get()
             if call:
-                response, call.must_resend = await asyncio.wrap_future(start(send_counted(exchange, self._caller(), *arguments)))
+                sending = send_counted(call, exchange, self._caller(), *arguments)
+                response, call.must_resend = await asyncio.wrap_future(start(sending))
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
             else:
                 response = await asyncio.wrap_future(start(send_until_admitted(exchange, self._caller(), *arguments)))

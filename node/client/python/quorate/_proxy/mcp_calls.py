@@ -27,7 +27,7 @@ from .tool_waits import WAIT_META, ToolUnavailableError, await_tool, in_adapter,
 CONNECTION_CLOSED = -32000
 
 
-@dataclass
+@dataclass(eq=False)
 class Call:
     caller: Caller
     source: Source  # of the caller

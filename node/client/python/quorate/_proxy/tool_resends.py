@@ -1,10 +1,11 @@
 """Lets a call wait for a limit in place.
 
-A limit normally ends the attempt, and the refused step runs again later. That would repeat the tool calls that the same
+A limit normally ends the attempt, and the refused step runs again later. That would repeat the calls that the same
 function has already made, and under a budget it might never get past them. Requests are sent on the I/O loop.
 """
 
 import asyncio
+import json
 import weakref
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -22,7 +23,7 @@ RESEND_SECONDS = 2
 @dataclass
 class _Calls:
     in_flight: int = 0
-    tool_ran: bool = False
+    has_unsaved: bool = False  # a tool has run, or a model has answered
 
 
 _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDictionary()
@@ -31,18 +32,18 @@ _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDict
 async def send_until_admitted(
     exchange: Exchange, caller: Caller, method: str, path: str, headers: Mapping[str, str], body: bytes
 ) -> Response:
-    """Sends a request, and repeats it while a limit refuses it and the caller has unsaved tool calls."""
+    """Sends a request, and repeats it while a limit refuses it and the caller has unsaved calls."""
     while True:
-        response, must_resend = await send_counted(exchange, caller, method, path, headers, body)
+        response, must_resend = await send_counted(exchange, exchange, caller, method, path, headers, body)
         if not (must_resend and await await_resend(caller)):
             return response
         await exchange.close()
 
 
 async def send_counted(
-    exchange: Exchange, caller: Caller, method: str, path: str, headers: Mapping[str, str], body: bytes
+    call: object, exchange: Exchange, caller: Caller, method: str, path: str, headers: Mapping[str, str], body: bytes
 ) -> tuple[Response, bool]:
-    """Sends a request once. Also returns whether the caller must wait in place, and send it again."""
+    """Sends a request once. Also returns whether the caller must wait in place, and send it again as the same `call`."""
     attempt = attempt_of(caller)
     if not (caller and attempt and attempt.repeatable and method == "POST"):
         return await exchange.send(method, path, headers, body), False
@@ -52,13 +53,24 @@ async def send_counted(
         response = await exchange.send(method, path, headers, body)
     finally:
         calls.in_flight -= 1
-    calls.tool_ran |= TOOL_RAN_HEADER in response.headers
+    attempt.limit_waits.pop(call, None)
+    if not calls.has_unsaved:
+        calls.has_unsaved = TOOL_RAN_HEADER in response.headers or (response.status < 300 and not _is_mcp(body))
     limit_ends = response.headers.get(WAIT_HEADER) == "limit" and "retry-after-ms" in response.headers
-    must_resend = limit_ends and (calls.tool_ran or calls.in_flight > 0)
+    must_resend = limit_ends and (calls.has_unsaved or calls.in_flight > 0)
     if must_resend and isinstance(caller, Frame) and caller.expiries:  # the step's timeout would repeat its calls
         del response.headers[WAIT_HEADER]
         return response, False
+    if must_resend:
+        attempt.limit_waits[call] = caller
     return response, must_resend
+
+
+def _is_mcp(body: bytes) -> bool:
+    try:
+        return b'"jsonrpc"' in body and "jsonrpc" in json.loads(body)
+    except ValueError:
+        return False
 
 
 async def await_resend(caller: Caller) -> bool:

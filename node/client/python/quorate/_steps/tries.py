@@ -42,7 +42,7 @@ from .operations import Operations
 from .plain_values import explain_missing_attribute
 from .runners import AsyncRunner, BlockingRunner
 from .store import Future, StepStore
-from .uncaught import Uncaught
+from .uncaught import Uncaught, abandoned_wait
 
 MAX_DOUBLINGS = 64  # keeps the delay within the range of a float
 PROVIDER_WAIT_SECONDS = 1800  # the default outage_wait of a map item that calls a model through the proxy
@@ -111,6 +111,7 @@ class Tries:
                         saved = await self._call_within(policy.timeout, frame, work, blocks, accept)
                 break
             except Exception as error:
+                error = abandoned_wait(self._attempt, frame, error) or error
                 if policy.has_streamed and policy.has_streamed() and not self._is_refused(error):
                     mark_paid(error)
                 await self._check_interruption(error, try_began)

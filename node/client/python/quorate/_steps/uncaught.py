@@ -1,6 +1,7 @@
 """Finds the failed steps behind an error that has ended a handler or a step's function."""
 
-from .._errors import NotDoneError, PermanentError, ReleaseError, StepError
+from .._core.frames import Frame
+from .._errors import NotDoneError, PermanentError, ReleaseError, RestartError, StepError, describe
 from .._outages import Outage
 from .._tasks.attempt import Attempt
 from .._transport.outages import longest
@@ -41,3 +42,15 @@ class Uncaught:
         """Returns the longest wait that a rate limit of the failed steps asks for."""
         releases = [error._deferral for error in self.errors if error._deferral and self.is_retryable()]
         return max(releases, key=lambda release: release.after, default=None)
+
+
+def abandoned_wait(attempt: Attempt, caller: Frame | Attempt, error: BaseException) -> PermanentError | None:
+    """Returns the error that replaces a function's own, if it has abandoned a tool call's wait in place."""
+    if caller not in attempt.limit_waits.copy().values() or attempt.reason():
+        return None
+    if isinstance(error, PermanentError | ReleaseError | NotDoneError | RestartError) or Uncaught(error).errors:
+        return None
+    return PermanentError(
+        "a tool call was abandoned while it waited for a budget, a quota or a pause, and a retry would repeat earlier calls; "
+        f"give each call its own step: {describe(error)}"
+    ).with_traceback(error.__traceback__)

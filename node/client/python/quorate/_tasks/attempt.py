@@ -74,6 +74,7 @@ class Attempt:
         self.created_at = time.monotonic()
         self.stopped_at = math.inf
         self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
+        self.limit_waits: dict[object, object] = {}  # the caller of each call that waits in place, or has abandoned that wait
         self.awaits_tool = False  # a tool call outside any step has ended the attempt
         self.noticed_outside_steps = False  # possibly on a thread that a step's function has started
         self.fatal = ""  # why the task must fail, whatever the handler returns

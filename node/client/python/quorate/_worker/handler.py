@@ -35,7 +35,7 @@ from .._introspection.closures import is_async
 from .._introspection.threads import track_threads
 from .._introspection.tracebacks import program_stack
 from .._steps.middleware import around_attempt
-from .._steps.uncaught import Uncaught
+from .._steps.uncaught import Uncaught, abandoned_wait
 from .._tasks.attempt import HANDED_OFF, STOPPED, TIMED_OUT, Attempt, current
 from .._transport.cluster import handler_task
 from .._transport.link import test_cluster
@@ -217,6 +217,7 @@ def _accepts(signature: inspect.Signature, count: int) -> bool:
 def failure(attempt: Attempt, error: BaseException) -> Settlement:
     """Only NotDoneError and ReleaseError(not_done=True) state that an effect did not happen."""
     reason = attempt.reason()
+    error = abandoned_wait(attempt, attempt, error) or error
     uncaught = Uncaught(error)
     if reason in (None, TIMED_OUT) and not attempt.unreadable:
         attempt.raised = [cause.task_id for cause in causes(error) if isinstance(cause, TaskFailedError)]

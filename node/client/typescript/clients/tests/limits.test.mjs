@@ -139,3 +139,18 @@ test(`a ${python ? "Python" : "TypeScript"} worker obeys the proxy`, async (c) =
     await resultOf(await submit("refund:timed-call"));
   });
 });
+
+test("a wait in place repeats no work", { concurrency: true, timeout }, async (c) => {
+  const { admin, tools, faults, submit } = await setUp(c);
+  await admin(["pause", "--capability", "crm:search"]);
+  const abandoned = ["step", "handler"].map((caller) => c.test(`a ${caller} that gives up is not retried`, async () => {
+    const handle = await submit("refund:impatient", caller, {});
+    const error = await resultOf(handle).catch(String);
+    assert.equal(tools.calls.filter(({ task }) => task === handle.id).length, 1, "refunds");
+    assert.match(error, /a pause.*its own step/);
+  }));
+  await Promise.all([...abandoned, c.test("a model is paid once before a paused tool", async () => {
+    const outcome = await resultOf(await submit("ask:then-search")).catch(String);
+    assert.deepEqual([outcome, faults.count("plan")], ["gave up", 1]);
+  })]);
+});

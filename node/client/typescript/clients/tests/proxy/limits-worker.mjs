@@ -87,6 +87,22 @@ app.task("refund:timed-call", async (t) => {
   await Promise.all(requests);
 });
 
+app.task("refund:impatient", async (t, caller) => {
+  const client = await connect(t, "crm");
+  const both = async () => [await refund(client, t.id), await isRefused(client, { timeout: 3000 })];
+  return caller === "step" ? t.step("both", both) : both();
+});
+
+app.task("ask:then-search", async (t) => {
+  const client = await connect(t, "crm");
+  return t.step("both", async () => {
+    const proxy = t.proxy("openai");
+    const body = JSON.stringify({ model: "mock", messages: [{ role: "user", content: "plan" }], stream: true });
+    await (await proxy.fetch(`${proxy.baseURL}/v1/chat/completions`, { method: "POST", body })).text();
+    return isRefused(client, { timeout: 3000 }).catch(() => "gave up");
+  });
+});
+
 const triesByTask = new Map();
 
 app.task("ask:optional", (t, store) => t.step("store", async () => {

@@ -1,7 +1,8 @@
 // The deferral of a task that is throttled or whose credential proxy is down, and the proxy's view of a failed try.
 
 import { describe } from "../core/error-text.js";
-import { NotDoneError, PermanentError, QuorateError } from "../core/errors.js";
+import { NotDoneError, PermanentError, QuorateError, ReleaseError } from "../core/errors.js";
+import type { Frame } from "../steps/frame.js";
 import { type Attempt, circumstancesOf } from "../tasks/attempt.js";
 import { release, type Settlement } from "../tasks/outcome.js";
 import type { Node } from "../transport/cluster.js";
@@ -39,4 +40,13 @@ export function deferral(attempt: Attempt, thrown: unknown): Settlement | undefi
   const fault = thrown instanceof NotDoneError ? undefined : faultOf(thrown, circumstancesOf(attempt));
   if (!fault?.rateLimit || fault.resetMs <= minResetMs) return undefined;
   return release(describe(fault.rateLimit instanceof Response ? thrown : fault.rateLimit), fault.resetMs);
+}
+
+/** Returns the error that replaces a function's own, if it has abandoned a tool call's wait in place. */
+export function abandonedWait({ attempt, limitWaits }: Frame, thrown: unknown): PermanentError | undefined {
+  if (!limitWaits?.size || attempt.reason()) return undefined;
+  const isDecided = [PermanentError, ReleaseError, NotDoneError].some((type) => thrown instanceof type);
+  if (isDecided || attempt.journal?.failures.causeOf(thrown)) return undefined;
+  return new PermanentError("a tool call was abandoned while it waited for a budget, a quota or a pause, and a retry would repeat earlier calls; " +
+    `give each call its own step: ${describe(thrown)}`);
 }

@@ -92,7 +92,7 @@ async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean):
   attempt.proxyCallers.add(frame.prefix);
   const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const canWait = call.request.method === "POST" && attempt.releasable;
-  const response = await (canWait ? sendUntilAdmitted(frame, call.signal, isCancelled, send) : send());
+  const response = await (canWait ? sendUntilAdmitted(frame, call, isCancelled, send) : send());
   const wait = response.headers.get(waitHeader);
   const hasLostSession = response.status === 404 && call.request.headers.has("mcp-session-id");
   await noteWait(frame, hasLostSession ? sessionEnded : wait, Number(response.headers.get("retry-after-ms")));

@@ -1,4 +1,4 @@
-// A limit normally ends the attempt, and the refused step runs again later. That would repeat the tool calls that the same
+// A limit normally ends the attempt, and the refused step runs again later. That would repeat the calls that the same
 // function has already made, and under a budget it might never get past them. Such a function's call waits in place.
 
 import { pause } from "../core/timers.js";
@@ -12,7 +12,8 @@ const maxWaitInPlaceMs = 55_000;
 
 interface Calls {
   inFlight: number;
-  toolRan: boolean;
+  /** A tool has run, or a model has answered. */
+  hasUnsaved: boolean;
 }
 
 const callsByFrame = new WeakMap<Frame, Calls>();
@@ -38,7 +39,7 @@ export class OpenRequests {
   }
 }
 
-function messageOf(body: Buffer): { id?: unknown; method?: unknown; params?: { requestId?: unknown } } {
+function messageOf(body: Buffer): { jsonrpc?: unknown; id?: unknown; method?: unknown; params?: { requestId?: unknown } } {
   try {
     return Object(JSON.parse(body.toString()));
   } catch { // such as the empty body of GET
@@ -46,23 +47,28 @@ function messageOf(body: Buffer): { id?: unknown; method?: unknown; params?: { r
   }
 }
 
-/** Sends a POST request, and repeats it while a limit refuses it and the frame has unsaved tool calls. */
-export async function sendUntilAdmitted(frame: Frame, signal: AbortSignal, isCancelled: () => boolean, send: () => Promise<Response>): Promise<Response> {
-  const calls = callsByFrame.get(frame) ?? { inFlight: 0, toolRan: false };
+/** Sends a POST request, and repeats it while a limit refuses it and the frame has unsaved calls. */
+export async function sendUntilAdmitted(
+  frame: Frame, call: { body: Buffer; signal: AbortSignal }, isCancelled: () => boolean, send: () => Promise<Response>,
+): Promise<Response> {
+  const calls = callsByFrame.get(frame) ?? { inFlight: 0, hasUnsaved: false };
   callsByFrame.set(frame, calls);
   for (const deadline = performance.now() + maxWaitInPlaceMs; ;) {
     calls.inFlight++;
     const response = await send().finally(() => calls.inFlight--);
-    calls.toolRan ||= response.headers.has(toolRanHeader);
+    if (!isCancelled()) frame.limitWaits?.delete(call);
+    calls.hasUnsaved ||= response.headers.has(toolRanHeader) || (response.ok && !messageOf(call.body).jsonrpc);
     const limitEnds = response.headers.get(waitHeader) === "limit" && response.headers.has("retry-after-ms");
-    const hasUnsavedCalls = calls.toolRan || calls.inFlight > 0;
+    const hasUnsavedCalls = calls.hasUnsaved || calls.inFlight > 0;
     if (!limitEnds || !hasUnsavedCalls) return response;
+    (frame.limitWaits ??= new Set()).add(call);
     const refusal = await response.arrayBuffer(); // frees the connection
     const hasTimeout = frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
-    if (!hasTimeout) await pause(resendMs, signal);
+    if (!hasTimeout) await pause(resendMs, call.signal);
     if (frame.parked) return frame.parked; // a concurrent call has ended the attempt
     const isAbandoned = frame.closed || isCancelled();
     if (hasTimeout || isAbandoned || performance.now() > deadline) {
+      if (!isAbandoned) frame.limitWaits.delete(call);
       response.headers.delete(waitHeader);
       return new Response(refusal, response);
     }

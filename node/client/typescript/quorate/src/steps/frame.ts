@@ -54,6 +54,8 @@ export class Frame {
   parked?: Promise<never>;
   /** That call is this frame's own, and not that of a step inside it. */
   awaitsTool = false;
+  /** Its own calls that wait in place for a limit, or have abandoned that wait. */
+  limitWaits?: Set<object>;
   private tables?: Table;
   private matcher?: Names;
   private blocked = 0;

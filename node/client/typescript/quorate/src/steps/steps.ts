@@ -5,7 +5,7 @@ import { describe } from "../core/error-text.js";
 import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/errors.js";
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "../core/options.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "../core/step-types.js";
-import { checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
+import { abandonedWait, checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
 import { type Settlement, UnreadableError } from "../tasks/outcome.js";
 import { describeFully, stepErrorOf } from "../tasks/step-errors.js";
 import { type Fault, isCutOff, isRejected } from "../transport/outage.js";
@@ -143,7 +143,8 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
         if (inner.parked) await inner.parked;
         inner.checkResult?.(value);
-      } catch (e) {
+      } catch (thrown) {
+        const e = abandonedWait(inner, thrown) ?? thrown;
         if (inner.parked) await inner.parked;
         inner.close();
         await journal.ready(); // a stop is not the step's failure

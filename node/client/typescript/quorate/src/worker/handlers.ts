@@ -11,7 +11,7 @@ import type { EffectFunction, Handler, Task } from "../core/types.js";
 import { stopEarlierProcesses, trackProcesses, warnOfLeftProcess } from "../introspection/child-processes.js";
 import { observeRaces } from "../introspection/races.js";
 import { readsArguments } from "../introspection/source-text.js";
-import { deferral } from "../proxy/deferral.js";
+import { abandonedWait, deferral } from "../proxy/deferral.js";
 import { adapterHooks } from "../steps/adapter-hooks.js";
 import { Frame } from "../steps/frame.js";
 import { familyOf } from "../steps/history.js";
@@ -110,7 +110,8 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     root.checkResult?.(result);
     if (result instanceof Error) noteUncaught(attempt, result); // `return` in place of `throw`
     settle = () => success(attempt, result);
-  } catch (e) {
+  } catch (thrown) {
+    const e = abandonedWait(root, thrown) ?? thrown;
     root.addCause?.(e);
     const deferred = noteUncaught(attempt, e) ?? deferral(attempt, e);
     if (deferred) return root.journal.waits.park(root, deferred);
