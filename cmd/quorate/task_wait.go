@@ -43,7 +43,7 @@ func (s *taskSelection) taskIDs(ctx context.Context, k *kong.Context, con consol
 		return nil, usageError{errEmptyFleetFilter}
 	}
 	f := s.filter(time.Now())
-	ids, err := listTaskIDs(ctx, cl, f, func(*api.Task) bool { return true })
+	ids, err := listTaskIDs(ctx, cl, f, func(t *api.Task) bool { return f.Action == api.CarrierAction || !isLeasedCarrier(t) })
 	if err == nil && len(ids) == 0 {
 		if !s.JSON {
 			explainNoMatch(con, &f)
@@ -104,6 +104,12 @@ func (d deletedTasks) err() error {
 		return api.Errorf(409, 5, "not_completed", api.RetryNo, "%d of the selected tasks were deleted", d.count).WithHint(hint)
 	}
 	return nil
+}
+
+// isLeasedCarrier reports whether a task is a carrier that its link holds. The link may close it a minute after its
+// upload has ended, or only when the device is online again.
+func isLeasedCarrier(t *api.Task) bool {
+	return t.Action == api.CarrierAction && (t.State == "assigned" || t.State == "running")
 }
 
 // listTaskIDs reads all pages of a filter, and returns the tasks that keep accepts, oldest first.
