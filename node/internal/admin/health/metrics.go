@@ -18,6 +18,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/meter"
 	"github.com/quorate/quorate/node/internal/policy/eligibility"
 	"github.com/quorate/quorate/node/internal/spec"
+	"github.com/quorate/quorate/raftstore"
 )
 
 // Metrics serves the node's metrics in the Prometheus text format.
@@ -87,7 +88,6 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	queue := map[string]*lease.TableCounts{}
 	stuck, deadLetters := 0, 0
 	for _, s := range n.Store.Status() {
-		shard := ShardName(s.Shard)
 		led := 0.0
 		if s.Leader == n.ID.RaftID {
 			led = 1
@@ -106,21 +106,8 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 				}
 			}
 		}
-		gauge(descLeader, led, shard)
-		votes := slices.Contains(s.Voters, n.ID.RaftID) && !s.Doubtful // only an election makes a replica forget a lost leader
-		gauge(descLed, map[bool]float64{true: 1}[votes && s.Leader != 0], shard)
-		gauge(descTerm, float64(s.Term), shard)
-		gauge(descFormat, float64(n.FormatOf(s.Shard)), shard)
-		gauge(descCommit, float64(s.Commit), shard)
-		gauge(descApplied, float64(s.Applied), shard)
-		gauge(descJournal, float64(s.JournalBytes-s.JournalStart), shard)
-		gauge(descAgreed, float64(s.AgreedIndex), shard)
-		gauge(descDiffer, float64(len(s.Differ)), shard)
-		ch <- prometheus.MustNewConstMetric(descEqual, prometheus.CounterValue, float64(s.DigestsEqual), shard)
-		hashes, index := n.audit.MerkleLogs.Bytes(s.Shard)
-		gauge(descTree, float64(hashes), shard, "hashes")
-		gauge(descTree, float64(index), shard, "index")
-		gauge(descRecords, float64(n.audit.Head(s.Shard).Seq), shard)
+		gauge(descLeader, led, ShardName(s.Shard))
+		g.replica(ch, gauge, &s)
 	}
 	states.overlay(queue)
 	for s := 1; leads && s < len(states); s++ { // export zero counts too, so that alerts clear
@@ -151,6 +138,26 @@ func (g gauges) Collect(ch chan<- prometheus.Metric) {
 	gauge(descMemory, float64(n.LiveBytes()))
 	gauge(descFull, map[bool]float64{true: 1}[n.MemoryFull()])
 	gauge(descSessions, float64(n.agents.Sessions.Count()))
+}
+
+// replica reports the state of this node's replica of a shard.
+func (g gauges) replica(ch chan<- prometheus.Metric, gauge gaugeFunc, s *raftstore.ShardStatus) {
+	n := g.n
+	shard := ShardName(s.Shard)
+	votes := slices.Contains(s.Voters, n.ID.RaftID) && !s.Doubtful // only an election makes a replica forget a lost leader
+	gauge(descLed, map[bool]float64{true: 1}[votes && s.Leader != 0], shard)
+	gauge(descTerm, float64(s.Term), shard)
+	gauge(descFormat, float64(n.FormatOf(s.Shard)), shard)
+	gauge(descCommit, float64(s.Commit), shard)
+	gauge(descApplied, float64(s.Applied), shard)
+	gauge(descJournal, float64(s.JournalBytes-s.JournalStart), shard)
+	gauge(descAgreed, float64(s.AgreedIndex), shard)
+	gauge(descDiffer, float64(len(s.Differ)), shard)
+	ch <- prometheus.MustNewConstMetric(descEqual, prometheus.CounterValue, float64(s.DigestsEqual), shard)
+	hashes, index := n.audit.MerkleLogs.Bytes(s.Shard)
+	gauge(descTree, float64(hashes), shard, "hashes")
+	gauge(descTree, float64(index), shard, "index")
+	gauge(descRecords, float64(n.audit.Head(s.Shard).Seq), shard)
 }
 
 func (g gauges) disk(ch chan<- prometheus.Metric) {
