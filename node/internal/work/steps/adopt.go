@@ -358,7 +358,7 @@ func (a *adoption) checkChanged(ctx context.Context, n *task.NewStep, asked *api
 			isFurther := otherItem || otherCall || chosen
 			if free && !harmless && !isFurther {
 				return problem.StepDiffers.Errorf("step %.80q has another capability, input or key than its earlier effect %s, which has happened or still may", n.Name, c.ID).
-					WithHint("make the handler repeat that request, which `quorate task get %s` shows; if this is a further effect, give its step another name", c.ID)
+					WithHint("make the handler repeat that request, which `quorate task get %s --all` shows; if this is a further effect, give its step another name", c.ID)
 			}
 		}
 	}

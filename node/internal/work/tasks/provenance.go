@@ -307,7 +307,7 @@ func (n *Tasks) mayApprove(ctx context.Context, id ledger.TaskID, t *api.Task, b
 	switch {
 	case o.Includes(o.by, &approver, n.rules.Imposes(t.FleetID)):
 		e.Detail = by + " cannot approve task " + t.TaskID + ", because " + by + " or the creator of that token is behind it"
-		return e.WithHint("quorate task get lists those people; ask another approver, with a token from a cluster administrator or single sign-on")
+		return e.WithHint("quorate task get --all lists those people; ask another approver, with a token from a cluster administrator or single sign-on")
 	case o.unknown != "":
 		e.Detail = "task " + t.TaskID + " cannot be approved, because the submitter of its parent " + o.unknown + " is no longer known"
 		return e.WithHint("reject the task and submit it again")
