@@ -22,7 +22,7 @@ const (
 )
 
 // taskKeys keeps an administrator's token out of the environment of commands, which may print it. Once the cluster has a
-// credential, their task keys contain a token that can act only as their agent.
+// credential, their task API keys contain a token that can act only as their agent.
 type taskKeys struct {
 	flags    apiFlags
 	own      *client.Client
@@ -36,7 +36,7 @@ type taskKeys struct {
 	checked string // the agent's own token when the source was chosen
 }
 
-// env returns the variable with a lease's task key.
+// env returns the variable with a lease's task API key.
 func (k *taskKeys) env(ctx context.Context, l api.Lease) []string {
 	if k.flags.Token == os.Getenv("QUORATE_TOKEN") && !k.flags.bySocket() { // the command inherits the token anyway
 		return []string{"QUORATE_TASK_KEY=" + k.own.TaskKey(l)}
@@ -98,7 +98,7 @@ func (k *taskKeys) close(ctx context.Context) {
 	defer cancel()
 	for _, id := range k.created {
 		if err := k.own.RevokeToken(ctx, id); err != nil {
-			say(k.con.err, "warning: the token in the task keys is still valid; run `quorate token revoke %s`: %v\n", id, err)
+			say(k.con.err, "warning: the token in the task API keys is still valid; run `quorate token revoke %s`: %v\n", id, err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func (c *Client) TaskKey(l api.Lease) string {
 }
 
 // ProxyTransport wraps a transport for the credential proxy. It puts the client's current token into each request's
-// bearer token or task key, and repeats a request whose token has just been replaced. For a worker, it gives a reverse
+// bearer token or task API key, and repeats a request whose token has just been replaced. For a worker, it gives a reverse
 // proxy's own page the status 502, so that the page cannot pass for the provider's response.
 func (c *Client) ProxyTransport(next http.RoundTripper) http.RoundTripper {
 	return currentTokenTransport{c, next}

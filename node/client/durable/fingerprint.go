@@ -86,7 +86,7 @@ func (d *digester) value(v reflect.Value, depth int) (sum uint64) {
 	switch kind := v.Kind(); {
 	case kind == reflect.String && d.noCredentials && credentialText.MatchString(v.String()):
 		return 0
-	case kind == reflect.String && startsWithToken(v.String()): // each attempt has another task key
+	case kind == reflect.String && startsWithToken(v.String()): // each attempt has another task API key
 		return digestText(taskkey.Parse(v.String()).Token)
 	case kind == reflect.String:
 		return digestText(v.String())

@@ -17,7 +17,7 @@ import (
 )
 
 // Proxy returns the settings for calls through the credential proxy that are charged to the handler's
-// task. Their Token is the attempt's task key, which their HTTPClient adds. A shared model client takes the same options
+// task. Their Token is the attempt's task API key, which their HTTPClient adds. A shared model client takes the same options
 // with each request. Call Proxy inside the step, so that a retry can use another node:
 //
 //	p, err := durable.Proxy(ctx, "openai")
@@ -41,7 +41,7 @@ func Proxy(ctx context.Context, credential string) (client.Proxy, error) {
 }
 
 // SharedProxy returns the settings for a model or MCP client that is created once and serves all tasks. Their HTTPClient
-// adds the task key of the handler whose context a request has, and moves on to another node if one is down. A request
+// adds the task API key of the handler whose context a request has, and moves on to another node if one is down. A request
 // with any other context names no task.
 //
 // If a tool call needs a person's approval, the request returns an error. The step is then not saved, and the task waits
@@ -72,7 +72,7 @@ func (s *scope) useProxy(credential string) (client.Proxy, error) {
 	return p, nil
 }
 
-// nameLease returns p with the run's task key, and with the headers that an older cluster needs instead.
+// nameLease returns p with the run's task API key, and with the headers that an older cluster needs instead.
 func (r *run) nameLease(p client.Proxy, reusable bool) client.Proxy {
 	p.Token = taskkey.Key{Token: taskkey.Parse(p.Token).Token, Task: r.Lease.TaskID, Epoch: r.Lease.Epoch, Reusable: reusable}.Text(r.Lease.LedgerFormat)
 	p.Header = http.Header{"X-Quorate-Task": {r.Lease.TaskID}, "X-Quorate-Agent": {r.AgentID}}

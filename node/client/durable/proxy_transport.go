@@ -41,7 +41,7 @@ func toolWaitIn(err error) error {
 	return nil
 }
 
-// proxyTransport adds the task key of the handler whose context a request has.
+// proxyTransport adds the task API key of the handler whose context a request has.
 type proxyTransport struct {
 	client     *client.Client
 	proxy      client.Proxy // names no task

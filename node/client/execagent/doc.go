@@ -27,7 +27,7 @@
 // output, the settlement has its difference from the result (output_patch.go). The
 // task log gets the tail of both streams.
 // With LastLine, only the last line of standard output is the result.
-// The agent's token, also inside a task key, becomes asterisks in everything that is stored (secrets.go).
+// The agent's token, also inside a task API key, becomes asterisks in everything that is stored (secrets.go).
 //
 //	exit 0                   the task is completed
 //	exit 65 (EX_DATAERR)     the task failed permanently and is not retried

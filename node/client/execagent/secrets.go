@@ -26,7 +26,7 @@ const (
 	minCutSecretBytes = 16
 )
 
-// secretVariables are the environment variables that hold a token or a task key.
+// secretVariables are the environment variables that hold a token or a task API key.
 var secretVariables = []string{"QUORATE_TOKEN", "QUORATE_TASK_KEY"}
 
 // secrets masks the tokens that one run of a command can know. Viewers can read whatever is stored with a task.
@@ -50,7 +50,7 @@ func newSecrets(c *client.Client, environ []string) *secrets {
 	return s
 }
 
-// add records the token of a task key, and returns the forms of all tokens.
+// add records the token of a task API key, and returns the forms of all tokens.
 func (s *secrets) add(key string) [][]byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// minFormat is the ledger format at which every node accepts task keys.
+// minFormat is the ledger format at which every node accepts task API keys.
 const minFormat = 7
 
 const (
@@ -36,7 +36,7 @@ func (k Key) Text(ledgerFormat int) string {
 	return text
 }
 
-// Parse splits a task key. It returns any other text whole as the token, so a malformed key fails authentication
+// Parse splits a task API key. It returns any other text whole as the token, so a malformed key fails authentication
 // instead of naming no lease.
 func Parse(text string) Key {
 	rest, reusable := strings.CutSuffix(text, reusableSuffix)

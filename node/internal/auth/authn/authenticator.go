@@ -86,7 +86,7 @@ func (d *Authenticator) Welcome(r *http.Request, o *ops.Operation, keyed bool) (
 	return ops.WithDenials(r.Context(), n.denials), func() {}, nil
 }
 
-// bearer returns the request's bearer token, or "". Outside the proxy, a task key stands for its token.
+// bearer returns the request's bearer token, or "". Outside the proxy, a task API key stands for its token.
 func bearer(r *http.Request) string {
 	scheme, text, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {

@@ -28,7 +28,7 @@ func (n *Credentials) leaseAdvice(x *control.Credential) (reason, remedy string)
 		return "", ""
 	}
 	return controls + " depend on the calling task, but a call need not name its task",
-		"once all of its clients send task keys, run quorate credential put " + x.Name + " --keep --while lease"
+		"once all of its clients send task API keys, run quorate credential put " + x.Name + " --keep --while lease"
 }
 
 // limitsTasks reports whether a budget counts a credential's calls by their task.

@@ -17,7 +17,7 @@
 //
 // # Attribution
 //
-// A call belongs to the lease that its task key or X-Quorate-Task names (named_task.go). For a call that names none,
+// A call belongs to the lease that its task API key or X-Quorate-Task names (named_task.go). For a call that names none,
 // authorize.go and held.go find a task that entitles it, leases.go lists all tasks whose controls apply, ambiguous.go
 // refuses it if their limits differ, and payer.go decides which task its record names.
 //

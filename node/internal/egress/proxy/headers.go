@@ -25,7 +25,7 @@ var keyHeaders = []string{"Authorization", "X-Api-Key", "Api-Key", "X-Goog-Api-K
 // TokenOf returns the caller's token, or "" if there is none.
 func TokenOf(r *http.Request) string { return taskkey.Parse(apiKeyOf(r)).Token }
 
-// apiKeyOf returns the caller's token or task key.
+// apiKeyOf returns the caller's token or task API key.
 func apiKeyOf(r *http.Request) string {
 	if user, password, ok := r.BasicAuth(); ok {
 		if password == "" || password == "x-oauth-basic" { // both mark a token that is sent as the user name

@@ -1,6 +1,6 @@
 package proxy
 
-// A call names its lease with a task key, or its task with a header. The shard's leader decides whether the caller holds
+// A call names its lease with a task API key, or its task with a header. The shard's leader decides whether the caller holds
 // that lease, so it does not matter through which node the lease was granted or renewed.
 //
 // Invariants:
@@ -232,5 +232,5 @@ func (c *call) errNotHolder(name taskkey.Key) error {
 
 func errUnconfirmed(task string) *api.Error {
 	return problem.NotThereYet.Errorf("the caller's lease on task %.64q cannot be confirmed, and the controls of that task apply to the call", task).
-		WithHint("call again shortly; if the agent no longer holds that task, stop working on it, or correct the task key or the %s header", taskHeader)
+		WithHint("call again shortly; if the agent no longer holds that task, stop working on it, or correct the task API key or the %s header", taskHeader)
 }
