@@ -158,7 +158,7 @@ func (d *Table) claim(id ledger.TaskID, agent string, epoch uint64) (uint32, Cla
 		return i, ClaimValid
 	case s.brief.State == ledger.StateUnknown && s.brief.Holder == agent && s.brief.Epoch == epoch:
 		return i, claimUnknown // the holder was lost and has come back; the ledger decides
-	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch, s.releasedAt(epoch):
+	case s.lease.Agent != "" || epoch <= s.brief.Epoch || epoch < s.epoch, s.releasedAt(epoch), d.mu.lost[id].epoch == epoch:
 		return i, ClaimStale
 	case epoch == s.epoch && agent == s.last:
 		// The table took this lease back as unstarted or undelivered, but its holder is at work after all. Nobody has had

@@ -13,6 +13,7 @@ import (
 //
 // Such a lease lasts its whole period, because the agent may have it. It is not pinned, because the next leader takes a
 // pin as proof of delivery. Any request of the holder ends the doubt. Otherwise the lease is returned when it expires.
+// Like any expired lease, it is then stale, because its agent may have taken other work. Only a late result still counts.
 //
 // Two rules keep a task that causes these losses from running forever. A leader returns at most maxLostLeases of a
 // task, and a logged task that was leased in an earlier term is pinned before its delivery ([Table.PinIfLeasedBefore]).
@@ -100,6 +101,18 @@ func (d *Table) expireInDoubt(i uint32, nowMillis int64, cmds []ledger.Command, 
 	}
 	s.nextTry = nowMillis + ProposeAgainMs
 	return append(cmds, s.returnCommand()), ready
+}
+
+// ExpiredInDoubt reports whether a lease was returned as lost, without a log entry. The ledger cannot recognize its late result.
+func (d *Table) ExpiredInDoubt(id ledger.TaskID, agent string, epoch uint64) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	i, ok := d.find(id)
+	if !ok || d.mu.lost[id].epoch != epoch {
+		return false
+	}
+	s := d.slot(i)
+	return s.last == agent && s.brief.Epoch < epoch
 }
 
 // returnCommand returns the command that ends a lost lease without using an attempt, and stops its renewals.

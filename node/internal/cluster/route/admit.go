@@ -116,8 +116,8 @@ func (n *Router) admitCompletion(d *lease.Table, c *task.Complete, nowMillis int
 	if v != lease.ClaimStale {
 		return v
 	}
-	late := false
-	if m := n.TaskShard(c.ID.Shard()); m != nil {
+	late := d.ExpiredInDoubt(c.ID, c.Agent, c.Epoch)
+	if m := n.TaskShard(c.ID.Shard()); m != nil && !late {
 		m.View(func(t *task.Tasks) { late = t.AcceptsLate(c.ID, c.Agent, c.Epoch) })
 	}
 	registered := false // deregistration revokes an agent's leases on purpose

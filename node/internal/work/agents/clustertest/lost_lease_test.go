@@ -118,6 +118,24 @@ func TestLeaseInDoubtLastsItsPeriod(t *testing.T) {
 	})
 }
 
+// The agent may have taken another task meanwhile, so a revived lease could exceed its concurrency limit.
+func TestExpiredLeaseInDoubtAcceptsOnlyItsResult(t *testing.T) {
+	eachSingleAttempt(t, "kill", 3, func(c *nodetest.Cluster, spec api.TaskSpec) {
+		follower, leader := c.Follower(1), c.Leader(1)
+		id := c.Submit(spec)
+		held := follower.MustLease("a")
+		follower.Kill()
+		follower.Restart()
+		c.Advance(2 * lostLeasePeriod)
+		c.ExpectCode("stale_lease", nodetest.Err(leader.Start(c.T().Context(), id, api.Claim{AgentID: "a", Epoch: held.Epoch})))
+		expectAttempts(c, id, "ready", 0)
+		if spec.AttemptTimeoutSeconds == 0 { // otherwise the result comes after the attempt's time limit
+			leader.MustComplete("a", held, `"done"`)
+			expectAttempts(c, id, "completed", 1)
+		}
+	})
+}
+
 func TestDeliveredLeaseUsesAnAttempt(t *testing.T) {
 	eachSingleAttempt(t, "started after the restart", 3, func(c *nodetest.Cluster, spec api.TaskSpec) {
 		follower := c.Follower(1)
