@@ -4,7 +4,9 @@ package durable
 // function has already made, and under a budget it might never get past them. Such a function's call waits in place.
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -94,9 +96,10 @@ func didWork(req *http.Request, resp *http.Response) bool {
 	return json.NewDecoder(body).Decode(&message) != nil || message.JSONRPC == ""
 }
 
-// abandonedWait returns the error that replaces err if the function of s has abandoned a wait in place, and otherwise nil.
+// abandonedWait returns the error that replaces the cancellation that has ended a wait in place, and otherwise nil.
 func (s *scope) abandonedWait(err error) error {
-	if err == nil || s.limitWaits.Load() == 0 || s.run.Context.Err() != nil {
+	gaveUp := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	if !gaveUp || s.limitWaits.Load() == 0 || s.run.Context.Err() != nil {
 		return nil
 	}
 	marks := client.Failure(err, nil)

@@ -121,6 +121,22 @@ async def impatient(t: quorate.AsyncContext, caller: str) -> None:
         await (t.step("both", both) if caller == "step" else both())
 
 
+@app.task("refund:then-flaky")
+async def then_flaky(t: quorate.AsyncContext) -> str:
+    async with connect(t, "crm") as session:
+
+        async def both() -> str:
+            tries_by_task[t.id] += 1
+            if tries_by_task[t.id] > 1:
+                return "retried"
+            await refunder(session)(t.id)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(session.call_tool("search", {}), 3)
+            raise OSError("the disk is busy")
+
+        return await t.step("both", both)
+
+
 @app.task("ask:then-search")
 async def ask_then_search(t: quorate.AsyncContext) -> str:
     async with connect(t, "crm") as session:

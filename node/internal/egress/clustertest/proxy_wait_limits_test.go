@@ -51,7 +51,7 @@ func TestToolLimitDoesNotOutlastACallersTimeout(t *testing.T) {
 }
 
 func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
-	for _, name := range []string{"step", "handler", "model"} {
+	for _, name := range []string{"step", "handler", "model", "other error"} {
 		t.Run(name, func(t *testing.T) {
 			runCRM(t, newEra, func(t *testing.T, m *crm) {
 				origin := m.NewHost().Serve(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") }))
@@ -67,7 +67,9 @@ func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
 				toolLimits["paused tool"].impose(m)
 				var runs atomic.Int32
 				callBoth := func(ctx context.Context) (_ int, err error) {
-					runs.Add(1)
+					if runs.Add(1) > 1 {
+						return 0, nil
+					}
 					if name == "model" {
 						_, err = readingCall("models", "/v1/messages", `{"model":"m"}`)(ctx)
 					} else {
@@ -79,6 +81,9 @@ func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
 					ctx, cancel := context.WithCancel(ctx)
 					defer time.AfterFunc(5*time.Second, cancel).Stop()
 					_, err = session.CallTool(ctx, &mcp.CallToolParams{Name: "search"})
+					if name == "other error" {
+						err = io.ErrShortWrite
+					}
 					return 0, err
 				}
 				startDurable(t, worker, m.Go, func(ctx context.Context, _ any) (int, error) {
@@ -89,6 +94,10 @@ func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
 				})
 				id := m.Submit(stepsTask)
 				m.Advance(time.Minute)
+				if name == "other error" { // it is retried as usual
+					m.AwaitState(id, "completed")
+					return
+				}
 				if got := runs.Load(); got != 1 {
 					t.Fatalf("the function ran %d times, want 1", got)
 				}

@@ -1,7 +1,7 @@
 """Finds the failed steps behind an error that has ended a handler or a step's function."""
 
 from .._core.frames import Frame
-from .._errors import NotDoneError, PermanentError, ReleaseError, RestartError, StepError, describe
+from .._errors import NotDoneError, PermanentError, ReleaseError, RestartError, StepError, causes, describe
 from .._outages import Outage
 from .._tasks.attempt import Attempt
 from .._transport.outages import longest
@@ -45,8 +45,10 @@ class Uncaught:
 
 
 def abandoned_wait(attempt: Attempt, caller: Frame | Attempt, error: BaseException) -> PermanentError | None:
-    """Returns the error that replaces a function's own, if it has abandoned a tool call's wait in place."""
+    """Returns the error that replaces the timeout with which a function has abandoned a tool call's wait in place."""
     if caller not in attempt.limit_waits.copy().values() or attempt.reason():
+        return None
+    if not any(isinstance(cause, TimeoutError) for cause in causes(error)):
         return None
     if isinstance(error, PermanentError | ReleaseError | NotDoneError | RestartError) or Uncaught(error).errors:
         return None

@@ -149,7 +149,10 @@ test("a wait in place repeats no work", { concurrency: true, timeout }, async (c
     assert.equal(tools.calls.filter(({ task }) => task === handle.id).length, 1, "refunds");
     assert.match(error, /a pause.*its own step/);
   }));
-  await Promise.all([...abandoned, c.test("a model is paid once before a paused tool", async () => {
+  const unrelated = c.test("another error after a caught timeout is retried", async () => {
+    assert.equal(await resultOf(await submit("refund:then-flaky")), "retried");
+  });
+  await Promise.all([...abandoned, unrelated, c.test("a model is paid once before a paused tool", async () => {
     const outcome = await resultOf(await submit("ask:then-search")).catch(String);
     assert.deepEqual([outcome, faults.count("plan")], ["gave up", 1]);
   })]);

@@ -93,6 +93,17 @@ app.task("refund:impatient", async (t, caller) => {
   return caller === "step" ? t.step("both", both) : both();
 });
 
+app.task("refund:then-flaky", async (t) => {
+  const client = await connect(t, "crm");
+  let tries = 0;
+  return t.step("both", async () => {
+    if (++tries > 1) return "retried";
+    await refund(client, t.id);
+    await isRefused(client, { timeout: 3000 }).catch(() => {});
+    throw new Error("the disk is busy");
+  });
+});
+
 app.task("ask:then-search", async (t) => {
   const client = await connect(t, "crm");
   return t.step("both", async () => {

@@ -5,6 +5,8 @@ import { NotDoneError, PermanentError, QuorateError, ReleaseError } from "../cor
 import type { Frame } from "../steps/frame.js";
 import { type Attempt, circumstancesOf } from "../tasks/attempt.js";
 import { release, type Settlement } from "../tasks/outcome.js";
+import { causesOf } from "../tasks/step-errors.js";
+import { isGivenUp } from "../transport/client-errors.js";
 import type { Node } from "../transport/cluster.js";
 import { faultOf, mayBeInterruptedCall, minResetMs } from "../transport/outage.js";
 
@@ -42,9 +44,9 @@ export function deferral(attempt: Attempt, thrown: unknown): Settlement | undefi
   return release(describe(fault.rateLimit instanceof Response ? thrown : fault.rateLimit), fault.resetMs);
 }
 
-/** Returns the error that replaces a function's own, if it has abandoned a tool call's wait in place. */
+/** Returns the error that replaces the timeout with which a function has abandoned a tool call's wait in place. */
 export function abandonedWait({ attempt, limitWaits }: Frame, thrown: unknown): PermanentError | undefined {
-  if (!limitWaits?.size || attempt.reason()) return undefined;
+  if (!limitWaits?.size || attempt.reason() || !causesOf(thrown).some(isGivenUp)) return undefined;
   const isDecided = [PermanentError, ReleaseError, NotDoneError].some((type) => thrown instanceof type);
   if (isDecided || attempt.journal?.failures.causeOf(thrown)) return undefined;
   return new PermanentError("a tool call was abandoned while it waited for a budget, a quota or a pause, and a retry would repeat earlier calls; " +

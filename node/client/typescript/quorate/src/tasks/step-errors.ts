@@ -14,7 +14,7 @@ const fieldsLine = /^ {4}(\{.*\})(?:\n|$)/; // it precedes the stack, where an o
 const reservedCodes = ["timed_out", "failed", "cancelled", "rolled_back", "invalid_value", "withdrawn"];
 
 /** Returns the error and its causes. The AI SDK's RetryError has its cause in `lastError`. */
-function causesOf(thrown: unknown): unknown[] {
+export function causesOf(thrown: unknown): unknown[] {
   const chain = [];
   for (let e = thrown; e && chain.length < maxCauses; e = Object(e).cause ?? Object(e).lastError) chain.push(e);
   return chain;

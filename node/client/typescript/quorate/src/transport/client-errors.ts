@@ -62,3 +62,9 @@ export function statusOf(thrown: unknown): number {
   const isMcpTransport = classOf(thrown) === "StreamableHTTPError" || classOf(thrown) === "SseError";
   return [status, statusCode, response?.status, response?.statusCode, $metadata?.httpStatusCode, isMcpTransport && code].find(Number.isInteger) ?? 0;
 }
+
+/** Whether the error says that the caller's timeout or signal has ended an MCP request or a fetch. */
+export function isGivenUp(thrown: unknown): boolean {
+  const { name, code } = Object(thrown);
+  return name === "McpError" ? code === mcp.requestTimeout : name === "AbortError" || name === "TimeoutError";
+}
