@@ -67,6 +67,7 @@ own stash "$@"
 status=$?
 for file in $pending; do
 	[ -f "$own_dir/$file" ] || rm -f "$git_dir/$file"
+	rm -f "$own_dir/$file"
 done
 cd "$top" || exit # git stash may have deleted the current directory
 if newest=$(own rev-parse --quiet --verify refs/stash); then
