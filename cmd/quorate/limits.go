@@ -90,7 +90,8 @@ func (c *limitSetCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	}
 	if isLimitUnused(ctx, cl, &l) {
 		say(con.err, "warning: no task or declaration uses limit %s in fleet %s at the moment\n"+
-			"A limit covers only the tasks that name it, as with `quorate submit --limit NAME`. To stop a queue, run `quorate pause --capability ACTION:TARGET`.\n",
+			"A limit covers only the tasks that name it, as with `quorate submit --limit NAME`, once they are due to start.\n"+
+			"To stop a whole queue, an administrator can run `quorate pause --fleet %[2]s --capability ACTION:TARGET`.\n",
 			text.Shown(l.Name), text.Shown(l.FleetID))
 	}
 	return nil

@@ -161,17 +161,17 @@ type UnservedQueue struct {
 	OldestSeconds float64 `json:"oldest_seconds"`
 }
 
-// AllUnserved returns c.Unserved, and the other queues without workers. Those have no fleet, because they are
-// from nodes of an older release.
+// AllUnserved returns c.Unserved, and the remaining tasks of the queues without workers. Those have no fleet, because
+// a node of an older release has counted them.
 func (c Cluster) AllUnserved() (list []UnservedQueue) {
-	named := map[string]bool{}
+	counted := map[string]int{}
 	for _, q := range c.Unserved {
-		named[q.Capability] = true
+		counted[q.Capability] += q.Queued
 		list = append(list, q)
 	}
 	for _, q := range c.Queue {
-		if q.Queued > 0 && q.Workers == 0 && !named[q.Capability] {
-			list = append(list, UnservedQueue{Capability: q.Capability, Queued: q.Queued, OldestSeconds: q.OldestSeconds})
+		if rest := q.Queued - counted[q.Capability]; rest > 0 && q.Workers == 0 {
+			list = append(list, UnservedQueue{Capability: q.Capability, Queued: rest, OldestSeconds: q.OldestSeconds})
 		}
 	}
 	return list
