@@ -174,6 +174,8 @@ class Worker:
     async def _poll(self) -> None:
         def note_lost_response() -> None:
             self._lost_response = True
+            if self._stopping.is_set():  # the stop waits for only one poll, and then skips the deregistration
+                request["wait_seconds"] = 0
 
         while not self._stopping.is_set():
             self._slots_changed.clear()

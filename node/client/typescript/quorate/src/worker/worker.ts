@@ -150,12 +150,16 @@ export class Worker {
         continue;
       }
       let lostResponse = false;
+      const body = { agent_id: this.o.agentId, max, wait_seconds: pollMs / 1000 };
+      const onDoubt = (): void => {
+        lostResponse = true;
+        if (this.stopping.aborted) body.wait_seconds = 0; // the stop waits for only one poll, and then skips the deregistration
+      };
       const skippedBefore = skipped();
       const asked = performance.now(); // the response may wait in the socket while a handler blocks the event loop
       try {
         const { tasks } = await this.cluster.call<{ tasks: Lease[] }>("POST", "/v1/leases", {
-          body: { agent_id: this.o.agentId, max, wait_seconds: pollMs / 1000 },
-          waitMs: pollMs, patienceMs: Infinity, signal, onDoubt: () => { lostResponse = true; },
+          body, waitMs: pollMs, patienceMs: Infinity, signal, onDoubt,
         });
         for (const lease of tasks) {
           const attempt = new Attempt(this.cluster, this.o.agentId, lease, asked, () => this.slotsChanged(), signal, skippedBefore);
