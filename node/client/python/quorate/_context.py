@@ -16,7 +16,7 @@ from typing import Any
 from ._core import codec as _codec
 from ._core import round_trip as _round_trip
 from ._core.blocking import drive
-from ._core.caller import origin
+from ._core.caller import calling_attempt, origin
 from ._core.frames import Frame, enclosing, expiries
 from ._core.options import Duration, seconds
 from ._errors import PermanentError, QuorateError, ReleaseError, Suspended, UnavailableError
@@ -127,7 +127,7 @@ class _BaseContext:
         """
         self._attempt.confirm_after_suspend()
         self._attempt.check()
-        caller = origin()
+        caller = origin() if calling_attempt() is self._attempt else None  # a queue's consumer has its starter's context
         if caller and caller.awaits_tool:  # the client's timeout has passed while other steps finish
             raise Suspended("the task waits for a tool")
 
