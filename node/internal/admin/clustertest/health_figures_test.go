@@ -26,6 +26,7 @@ func TestQueuePositionCountsAllShards(t *testing.T) {
 			s.Advance(2 * time.Millisecond)
 			return s.Submit(api.TaskSpec{FleetID: fleet, Action: "pack", Target: "box", IdempotencyKey: key, Priority: priority})
 		}
+		s.ok(s.Nodes[0].ClientWith(s.AdminToken).Register(t.Context(), s.Manifest("shared", "pack:box")))
 		var queue []string
 		for i := range 24 {
 			queue = append(queue, submit(fmt.Sprint("order-", i), "shop", ""))
@@ -40,6 +41,19 @@ func TestQueuePositionCountsAllShards(t *testing.T) {
 			why, err := s.Nodes[ahead%3].Why(t.Context(), id)
 			must(t, err)
 			expectParts(t, "the explanation", fmt.Sprint(why), want, "other fleets have 24 ready tasks")
+		}
+	})
+}
+
+func TestWhyOmitsFleetsThatShareNoAgent(t *testing.T) {
+	inShop(t, func(t *testing.T, s *shop) {
+		for i := range 9 { // ada can pack, but only for shop
+			s.Submit(api.TaskSpec{FleetID: "bank", Action: "pack", Target: "box", IdempotencyKey: fmt.Sprint(i)})
+		}
+		why, err := s.owner.Why(t.Context(), s.Submit(shopJob))
+		must(t, err)
+		if why.Summary != "waits: next in its queue, for 1 healthy worker" || len(why.Details) > 0 {
+			t.Errorf("the task %s, with the details %q; want it next, and no other fleet", why.Summary, why.Details)
 		}
 	})
 }
@@ -66,7 +80,7 @@ func TestQueueWithoutAgentIsReportedByFleet(t *testing.T) {
 		if total != 10 {
 			t.Errorf("the metric counts %d tasks without an agent, want 10", total)
 		}
-		expectParts(t, "the overview", s.pageText(s.AdminToken, ""), "2 stuck", "pack:box in fleet bank · 9 tasks waiting",
+		expectParts(t, "the overview", s.pageText(s.AdminToken, ""), "2 stuck", "the oldest has waited 13 s", "pack:box in fleet bank · 9 tasks waiting",
 			"ship:box in fleet shop · 1 task waiting", "--can 'pack:box' --fleet 'bank'")
 		own := s.pageText(s.token, "")
 		if !strings.Contains(own, "1 stuck") || strings.Contains(own, "bank") {

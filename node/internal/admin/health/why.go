@@ -285,8 +285,8 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	if !complete {
 		details = append(details, "more tasks may be ahead of it, because a shard did not report its queue")
 	}
-	if q.OtherFleets > 0 {
-		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability: workers are shared among fleets by weight, regardless of priority", q.OtherFleets))
+	if competing := n.competingTasks(q.OtherFleets, could); competing > 0 {
+		details = append(details, fmt.Sprintf("other fleets have %d ready tasks with this capability: workers are shared among fleets by weight, regardless of priority", competing))
 	}
 	switch {
 	case q.Leasing:

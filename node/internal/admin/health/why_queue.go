@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/contain"
@@ -41,10 +42,30 @@ func (n *Health) queueAhead(ctx context.Context, id ledger.TaskID) (q lease.Queu
 	complete = true
 	for shard, c := range counts {
 		q.Count += c.Count
-		q.OtherFleets += c.OtherFleets
+		for fleet, tasks := range c.OtherFleets {
+			q.OtherFleets[fleet] += tasks
+		}
 		complete = complete && errs[shard] == nil
 	}
 	return q, complete
+}
+
+// competingTasks adds up the tasks of the fleets that one of the agents serves. The tasks of any other fleet do not
+// delay these agents, and a fleet's token must not learn their number.
+func (n *Health) competingTasks(byFleet map[string]int, agents []control.Agent) (total int) {
+	pools := map[string]bool{}
+	for i := range agents {
+		pools[n.fleets.HomeOf(&agents[i]).Pool()] = true
+	}
+	for fleet, tasks := range byFleet {
+		for pool := range pools {
+			if n.eligibility.Serves(pool, fleet) {
+				total += tasks
+				break
+			}
+		}
+	}
+	return total
 }
 
 func (n *Health) aheadHere(_ context.Context, q aheadRequest) (lease.QueueCounts, error) {

@@ -15,8 +15,8 @@ const scanBatch = 16_384
 
 // QueueCounts counts the queued tasks that have the capability of a ready task.
 type QueueCounts struct {
-	Count       int `json:"count"`        // tasks of the same fleet that are ahead
-	OtherFleets int `json:"other_fleets"` // tasks in other fleets, at any position
+	Count       int            `json:"count"`        // tasks of the same fleet that are ahead
+	OtherFleets map[string]int `json:"other_fleets"` // tasks of each other fleet, at any position
 }
 
 // QueuedTask holds the values that order a ready task among the tasks of other shards.
@@ -43,6 +43,7 @@ type QueueAhead struct {
 
 // Ahead returns the queue position of a task. The count leaves out the leases that go to the oldest task.
 func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
+	q.OtherFleets = map[string]int{}
 	d.mu.Lock()
 	i, ok := d.find(id)
 	if !ok {
@@ -63,7 +64,7 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 	}
 	d.rivals(&mine, func(s *slot) {
 		if s.brief.Fleet != mine.brief.Fleet {
-			q.OtherFleets++
+			q.OtherFleets[s.brief.Fleet]++
 		} else if s.position().Compare(position) < 0 {
 			q.Count++
 		}
@@ -74,10 +75,11 @@ func (d *Table) Ahead(id ledger.TaskID) (q QueueAhead) {
 // AheadOf counts this shard's tasks that go before a task of another shard.
 func (d *Table) AheadOf(t QueuedTask) (c QueueCounts) {
 	const shardBytes = 2 // without them, the IDs of one batch are in the order of submission
+	c.OtherFleets = map[string]int{}
 	d.rivals(&slot{brief: task.Brief{Capability: t.Capability}}, func(s *slot) {
 		order := cmp.Or(s.clusterPosition().Compare(t.Position), bytes.Compare(s.brief.ID[shardBytes:], t.ID[shardBytes:]))
 		if s.brief.Fleet != t.Fleet {
-			c.OtherFleets++
+			c.OtherFleets[s.brief.Fleet]++
 		} else if order < 0 {
 			c.Count++
 		}

@@ -294,6 +294,12 @@ func (f *frame) sum() {
 			n.Oldest = since(list[0])
 		}
 	}
+	for _, q := range n.Stuck {
+		queued := f.At.Add(-time.Duration(q.OldestSeconds * float64(time.Second)))
+		if n.Oldest.IsZero() || queued.Before(n.Oldest) {
+			n.Oldest = queued
+		}
+	}
 	slices.SortFunc(n.Missing, func(a, b missing) int { return cmp.Compare(a.What, b.What) })
 }
 
