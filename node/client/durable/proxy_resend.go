@@ -45,12 +45,8 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 		}
 		caller.limitWaits.Add(1)
 		_ = resp.Body.Close() // it is not read
-		select {
-		case <-time.After(resendInterval):
-		case <-req.Context().Done():
-			return nil, req.Context().Err()
-		case <-caller.run.Context.Done():
-			return nil, caller.run.Context.Err()
+		if err := caller.run.awaitResend(req.Context()); err != nil {
+			return nil, err
 		}
 		if wait := caller.pendingToolWait(); wait != nil { // a concurrent call has ended the attempt
 			return nil, wait
@@ -59,6 +55,20 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 		if req.Body, err = req.GetBody(); err != nil {
 			return nil, err
 		}
+	}
+}
+
+// awaitResend pauses without a slot, because a limit may last for days.
+func (r *run) awaitResend(ctx context.Context) error {
+	r.attempt.countWait(1)
+	defer r.attempt.countWait(-1)
+	select {
+	case <-time.After(resendInterval):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-r.Context.Done():
+		return r.Context.Err()
 	}
 }
 

@@ -121,6 +121,12 @@ async def impatient(t: quorate.AsyncContext, caller: str) -> None:
         await (t.step("both", both) if caller == "step" else both())
 
 
+@app.task("refund:then-search")
+async def then_search(t: quorate.AsyncContext) -> list[object]:
+    async with connect(t, "crm") as session:
+        return [await refunder(session)(t.id), (await session.call_tool("search", {})).isError]
+
+
 @app.task("refund:then-flaky")
 async def then_flaky(t: quorate.AsyncContext) -> str:
     async with connect(t, "crm") as session:

@@ -107,6 +107,37 @@ func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
 	}
 }
 
+func TestWaitInPlaceNeedsNoSlot(t *testing.T) {
+	runCRM(t, newEra, func(t *testing.T, m *crm) {
+		worker := m.Nodes[0].ClientWith(m.token)
+		p := durable.SharedProxy(worker, "crm")
+		defer p.HTTPClient.CloseIdleConnections()
+		session := m.connectWith(p.BaseURL, p.HTTPClient)
+		defer session.Close()
+		toolLimits["paused tool"].impose(m)
+		app, err := durable.New(durable.Config{Client: worker})
+		m.ok(app, err)
+		durable.Task(app, "run:steps", func(ctx context.Context, tools []string) (int, error) {
+			for _, name := range tools {
+				if _, err := session.CallTool(ctx, &mcp.CallToolParams{Name: name}); err != nil {
+					return 0, err
+				}
+			}
+			return len(tools), nil
+		})
+		m.Go(func(ctx context.Context) { _ = app.Run(ctx, durable.RunConfig{AgentID: "b2", Slots: 1}) })
+		waiting := m.Submit(api.TaskSpec{Action: "run", Target: "steps", Input: []byte(`["Files.read/v2", "search"]`)})
+		m.AwaitState(waiting, "running")
+		other, err := m.Admin.Task(t.Context(), m.Submit(api.TaskSpec{Action: "run", Target: "steps", Input: []byte(`[]`)}), 20*time.Second)
+		if err != nil || other.State != "completed" {
+			t.Errorf("during the pause, another task is %s (%v), want completed", other.State, err)
+		}
+		toolLimits["paused tool"].lift(m)
+		m.AwaitState(waiting, "completed")
+		m.expectRuns("Files.read/v2", "search")
+	})
+}
+
 func TestInterruptedCallHidesNoOtherOutage(t *testing.T) {
 	unavailable := &http.Response{StatusCode: http.StatusServiceUnavailable, Header: http.Header{"Server": {"store"}}, Body: http.NoBody}
 	for name, failure := range map[string]error{

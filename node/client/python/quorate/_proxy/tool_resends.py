@@ -75,8 +75,9 @@ def _is_mcp(body: bytes) -> bool:
 
 async def await_resend(caller: Caller) -> bool:
     """Pauses, and returns whether the caller's outcome can still be saved."""
-    await asyncio.sleep(RESEND_SECONDS)
     attempt = attempt_of(caller)
-    if not (caller and attempt) or attempt.reason():
+    if not (caller and attempt):
         return False
-    return not (caller.awaits_tool or (isinstance(caller, Frame) and caller.ended))
+    with attempt.waiting():  # a limit may last for days, and the worker's other tasks need the slot
+        await asyncio.sleep(RESEND_SECONDS)
+    return not (attempt.reason() or caller.awaits_tool or (isinstance(caller, Frame) and caller.ended))

@@ -14,6 +14,7 @@ import { host, refuses, responds, serveHTTP } from "./servers.mjs";
 const python = process.env.WORKER_PYTHON;
 const timeout = 120_000;
 const triesOfAStep = 3;
+const slots = 4; // of the worker
 
 const pathOf = (relative) => fileURLToPath(new URL(relative, import.meta.url));
 const resultOf = (handle) => handle.result({ timeout: "45s" });
@@ -156,4 +157,12 @@ test("a wait in place repeats no work", { concurrency: true, timeout }, async (c
     const outcome = await resultOf(await submit("ask:then-search")).catch(String);
     assert.deepEqual([outcome, faults.count("plan")], ["gave up", 1]);
   })]);
+});
+
+test("a wait in place needs no slot", { timeout }, async (c) => {
+  const { admin, tools, submit } = await setUp(c);
+  await admin(["pause", "--capability", "crm:search"]);
+  for (let i = 0; i < slots; i++) await submit("refund:then-search");
+  await eventually(() => assert.equal(tools.calls.length, slots));
+  assert.deepEqual(await resultOf(await submit("refund:steps", ["order"])), ["refund done"]);
 });

@@ -93,6 +93,11 @@ app.task("refund:impatient", async (t, caller) => {
   return caller === "step" ? t.step("both", both) : both();
 });
 
+app.task("refund:then-search", async (t) => {
+  const client = await connect(t, "crm");
+  return [await refund(client, t.id), await isRefused(client)];
+});
+
 app.task("refund:then-flaky", async (t) => {
   const client = await connect(t, "crm");
   let tries = 0;

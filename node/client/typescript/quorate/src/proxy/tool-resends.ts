@@ -47,6 +47,13 @@ function messageOf(body: Buffer): { jsonrpc?: unknown; id?: unknown; method?: un
   }
 }
 
+/** The worker's other tasks must not wait for the limit. */
+async function pauseWithoutSlot({ attempt }: Frame, signal: AbortSignal): Promise<void> {
+  attempt.waits++;
+  attempt.slotsChanged();
+  await pause(resendMs, signal).finally(() => attempt.waits--);
+}
+
 /** Sends a POST request, and repeats it while a limit refuses it and the frame has unsaved calls. */
 export async function sendUntilAdmitted(
   frame: Frame, call: { body: Buffer; signal: AbortSignal }, isCancelled: () => boolean, send: () => Promise<Response>,
@@ -64,7 +71,7 @@ export async function sendUntilAdmitted(
     (frame.limitWaits ??= new Set()).add(call);
     const refusal = await response.arrayBuffer(); // frees the connection
     const hasTimeout = frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
-    if (!hasTimeout) await pause(resendMs, call.signal);
+    if (!hasTimeout) await pauseWithoutSlot(frame, call.signal);
     if (frame.parked) return frame.parked; // a concurrent call has ended the attempt
     const isAbandoned = frame.closed || isCancelled();
     if (hasTimeout || isAbandoned || performance.now() > deadline) {
