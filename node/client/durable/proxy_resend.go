@@ -26,16 +26,17 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 	if req.Method != http.MethodPost || !repeatable(caller.run.Lease.Guarantee) {
 		return t.send(req, caller)
 	}
-	for waited := false; ; waited = true {
+	for isCounted := false; ; {
 		resp, othersInFlight, err := t.sendCounted(req, caller)
 		if err != nil {
 			return nil, err
 		}
-		if waited {
+		if isCounted {
 			caller.limitWaits.Add(-1)
 		}
 		limitEnds := resp.Header.Get(waitHeader) == "limit" && resp.Header.Get("Retry-After-Ms") != ""
-		hasUnsavedCalls := othersInFlight || caller.hasUnsaved.Load()
+		mayRepeatTool := othersInFlight || caller.toolRan.Load()
+		hasUnsavedCalls := mayRepeatTool || caller.modelAnswered.Load()
 		if !limitEnds || !hasUnsavedCalls {
 			return resp, nil
 		}
@@ -43,7 +44,10 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 			resp.Header.Del(waitHeader)
 			return resp, nil
 		}
-		caller.limitWaits.Add(1)
+		isCounted = mayRepeatTool
+		if isCounted {
+			caller.limitWaits.Add(1)
+		}
 		_ = resp.Body.Close() // it is not read
 		if err := caller.run.awaitResend(req.Context()); err != nil {
 			return nil, err
@@ -83,17 +87,18 @@ func hasOwnDeadline(req *http.Request, caller *scope) bool {
 func (t *proxyTransport) sendCounted(req *http.Request, caller *scope) (_ *http.Response, othersInFlight bool, _ error) {
 	caller.callsInFlight.Add(1)
 	resp, err := t.send(req, caller)
-	if err == nil && !caller.hasUnsaved.Load() && didWork(req, resp) {
-		caller.hasUnsaved.Store(true)
+	switch {
+	case err != nil:
+	case resp.Header.Get(toolRanHeader) != "":
+		caller.toolRan.Store(true)
+	case !caller.modelAnswered.Load() && succeededOutsideMCP(req, resp):
+		caller.modelAnswered.Store(true)
 	}
 	return resp, caller.callsInFlight.Add(-1) > 0, err
 }
 
-// didWork reports whether a tool may have run, or a request outside MCP has succeeded.
-func didWork(req *http.Request, resp *http.Response) bool {
-	if resp.Header.Get(toolRanHeader) != "" {
-		return true
-	}
+// succeededOutsideMCP reports whether a request that is no JSON-RPC message, such as a model call, has succeeded.
+func succeededOutsideMCP(req *http.Request, resp *http.Response) bool {
 	if resp.StatusCode >= http.StatusMultipleChoices || req.GetBody == nil {
 		return false
 	}

@@ -56,8 +56,9 @@ type scope struct {
 
 	// These describe the proxied calls of its own function; see proxy_resend.go.
 	callsInFlight atomic.Int32
-	hasUnsaved    atomic.Bool  // a tool has run, or a model has answered
-	limitWaits    atomic.Int32 // calls that wait in place, or have abandoned that wait
+	toolRan       atomic.Bool
+	modelAnswered atomic.Bool
+	limitWaits    atomic.Int32 // calls that wait in place after a tool call, or have abandoned that wait
 
 	begun  int            // operations that have started directly inside it
 	blocks map[string]int // calls of Reserve inside it, by digest

@@ -158,6 +158,18 @@ async def ask_then_search(t: quorate.AsyncContext) -> str:
         return await t.step("both", both)
 
 
+@app.task("ask:impatient")
+async def ask_impatiently(t: quorate.AsyncContext) -> bool:
+    async with connect(t, "crm") as session:
+
+        async def both() -> bool:
+            body = {"model": "mock", "messages": [{"role": "user", "content": "plan"}], "stream": True}
+            await t.proxy("openai").async_http_client().post("/v1/chat/completions", json=body)
+            return (await asyncio.wait_for(session.call_tool("search", {}), 3)).isError
+
+        return await t.step("both", both)
+
+
 tries_by_task: Counter[str] = Counter()
 
 

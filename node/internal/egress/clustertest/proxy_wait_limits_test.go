@@ -4,6 +4,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -81,6 +82,9 @@ func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
 					ctx, cancel := context.WithCancel(ctx)
 					defer time.AfterFunc(5*time.Second, cancel).Stop()
 					_, err = session.CallTool(ctx, &mcp.CallToolParams{Name: "search"})
+					if !errors.Is(err, context.Canceled) {
+						t.Errorf("the paused tool's call returned %v, want it to wait until it is cancelled", err)
+					}
 					if name == "other error" {
 						err = io.ErrShortWrite
 					}
@@ -94,7 +98,7 @@ func TestWaitInPlaceRepeatsNoWork(t *testing.T) {
 				})
 				id := m.Submit(stepsTask)
 				m.Advance(time.Minute)
-				if name == "other error" { // it is retried as usual
+				if name == "other error" || name == "model" { // these are retried as usual
 					m.AwaitState(id, "completed")
 					return
 				}

@@ -8,7 +8,7 @@ import asyncio
 import json
 import weakref
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .._core.frames import Frame
 from .._tasks.attempt import Attempt
@@ -24,6 +24,8 @@ RESEND_SECONDS = 2
 class _Calls:
     in_flight: int = 0
     has_unsaved: bool = False  # a tool has run, or a model has answered
+    tool_ran: bool = False
+    model_waits: dict[object, int] = field(default_factory=dict)  # the try of each call that waits only to keep a model's answer
 
 
 _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDictionary()
@@ -54,16 +56,24 @@ async def send_counted(
     finally:
         calls.in_flight -= 1
     attempt.limit_waits.pop(call, None)
+    calls.model_waits.pop(call, None)
+    calls.tool_ran |= TOOL_RAN_HEADER in response.headers
     if not calls.has_unsaved:
-        calls.has_unsaved = TOOL_RAN_HEADER in response.headers or (response.status < 300 and not _is_mcp(body))
+        calls.has_unsaved = calls.tool_ran or (response.status < 300 and not _is_mcp(body))
     limit_ends = response.headers.get(WAIT_HEADER) == "limit" and "retry-after-ms" in response.headers
     must_resend = limit_ends and (calls.has_unsaved or calls.in_flight > 0)
-    if must_resend and isinstance(caller, Frame) and caller.expiries:  # the step's timeout would repeat its calls
+    if not must_resend:
+        return response, False
+    tries = caller.tries if isinstance(caller, Frame) else 1
+    has_given_up = min(calls.model_waits.values(), default=tries) < tries
+    if has_given_up or (isinstance(caller, Frame) and caller.expiries):  # the timeout would repeat the step's calls
         del response.headers[WAIT_HEADER]
         return response, False
-    if must_resend:
+    if calls.tool_ran or calls.in_flight > 0:
         attempt.limit_waits[call] = caller
-    return response, must_resend
+    else:
+        calls.model_waits[call] = tries
+    return response, True
 
 
 def _is_mcp(body: bytes) -> bool:

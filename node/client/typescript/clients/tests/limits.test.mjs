@@ -159,6 +159,13 @@ test("a wait in place repeats no work", { concurrency: true, timeout }, async (c
   })]);
 });
 
+test("a step that gives up after only a model call gets the refusal in its next try", { timeout }, async (c) => {
+  const { admin, faults, submit } = await setUp(c);
+  await admin(["pause", "--capability", "crm:search"]);
+  const isRefused = await resultOf(await submit("ask:impatient")).catch(String);
+  assert.deepEqual([isRefused, faults.count("plan")], [true, 2]);
+});
+
 test("a wait in place needs no slot", { timeout }, async (c) => {
   const { admin, tools, submit } = await setUp(c);
   await admin(["pause", "--capability", "crm:search"]);

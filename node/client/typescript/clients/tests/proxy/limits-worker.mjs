@@ -119,6 +119,16 @@ app.task("ask:then-search", async (t) => {
   });
 });
 
+app.task("ask:impatient", async (t) => {
+  const client = await connect(t, "crm");
+  return t.step("both", async () => {
+    const proxy = t.proxy("openai");
+    const body = JSON.stringify({ model: "mock", messages: [{ role: "user", content: "plan" }], stream: true });
+    await (await proxy.fetch(`${proxy.baseURL}/v1/chat/completions`, { method: "POST", body })).text();
+    return isRefused(client, { timeout: 3000 });
+  });
+});
+
 const triesByTask = new Map();
 
 app.task("ask:optional", (t, store) => t.step("store", async () => {

@@ -3,6 +3,7 @@
 
 import { pause } from "../core/timers.js";
 import type { Frame } from "../steps/frame.js";
+import type { Attempt } from "../tasks/attempt.js";
 import { waitHeader } from "./tool-waits.js";
 
 const toolRanHeader = "quorate-tool-ran";
@@ -14,9 +15,12 @@ interface Calls {
   inFlight: number;
   /** A tool has run, or a model has answered. */
   hasUnsaved: boolean;
+  toolRan: boolean;
 }
 
 const callsByFrame = new WeakMap<Frame, Calls>();
+/** The try of each call that waits only to keep a model's answer, or has abandoned that wait. */
+const modelWaitsByAttempt = new WeakMap<Attempt, Map<object, Frame>>();
 
 /** The unanswered MCP requests of one fetch. A client that gives up sends a notification, and does not abort the request. */
 export class OpenRequests {
@@ -58,24 +62,33 @@ async function pauseWithoutSlot({ attempt }: Frame, signal: AbortSignal): Promis
 export async function sendUntilAdmitted(
   frame: Frame, call: { body: Buffer; signal: AbortSignal }, isCancelled: () => boolean, send: () => Promise<Response>,
 ): Promise<Response> {
-  const calls = callsByFrame.get(frame) ?? { inFlight: 0, hasUnsaved: false };
+  const calls = callsByFrame.get(frame) ?? { inFlight: 0, hasUnsaved: false, toolRan: false };
   callsByFrame.set(frame, calls);
+  const modelWaits = modelWaitsByAttempt.get(frame.attempt) ?? new Map<object, Frame>();
+  modelWaitsByAttempt.set(frame.attempt, modelWaits);
+  const endWait = (): void => {
+    frame.limitWaits?.delete(call);
+    modelWaits.delete(call);
+  };
   for (const deadline = performance.now() + maxWaitInPlaceMs; ;) {
     calls.inFlight++;
     const response = await send().finally(() => calls.inFlight--);
-    if (!isCancelled()) frame.limitWaits?.delete(call);
-    calls.hasUnsaved ||= response.headers.has(toolRanHeader) || (response.ok && !messageOf(call.body).jsonrpc);
+    if (!isCancelled()) endWait();
+    calls.toolRan ||= response.headers.has(toolRanHeader);
+    calls.hasUnsaved ||= calls.toolRan || (response.ok && !messageOf(call.body).jsonrpc);
     const limitEnds = response.headers.get(waitHeader) === "limit" && response.headers.has("retry-after-ms");
     const hasUnsavedCalls = calls.hasUnsaved || calls.inFlight > 0;
     if (!limitEnds || !hasUnsavedCalls) return response;
-    (frame.limitWaits ??= new Set()).add(call);
+    if (calls.toolRan || calls.inFlight > 0) (frame.limitWaits ??= new Set()).add(call);
+    else modelWaits.set(call, frame);
     const refusal = await response.arrayBuffer(); // frees the connection
-    const hasTimeout = frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
+    const hasGivenUp = [...modelWaits.values()].some((other) => other !== frame && other.prefix === frame.prefix);
+    const hasTimeout = hasGivenUp || frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
     if (!hasTimeout) await pauseWithoutSlot(frame, call.signal);
     if (frame.parked) return frame.parked; // a concurrent call has ended the attempt
     const isAbandoned = frame.closed || isCancelled();
     if (hasTimeout || isAbandoned || performance.now() > deadline) {
-      if (!isAbandoned) frame.limitWaits.delete(call);
+      if (!isAbandoned) endWait();
       response.headers.delete(waitHeader);
       return new Response(refusal, response);
     }
