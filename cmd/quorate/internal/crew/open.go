@@ -61,7 +61,8 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 	if st, err := os.Stat(filepath.Join(dir, s.Subdir)); err == nil && st.IsDir() && filepath.IsLocal(s.Subdir) {
 		dir = filepath.Join(dir, s.Subdir)
 	}
-	cmd.Dir, cmd.Env = dir, append(git.Environ(), "PWD="+dir, "QUORATE_CREW=1")
+	env := append(git.Environ(), "PWD="+dir, "QUORATE_CREW=1")
+	cmd.Dir, cmd.Env = dir, tree.AgentEnv(env)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	runErr := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](runErr); exited {
@@ -73,7 +74,7 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 	}
 	ctx = context.WithoutCancel(ctx)
 	w := repo.Work{Task: t.TaskID, Branch: branch, Commit: commit, Base: s.Base}
-	tree.Env = cmd.Env
+	tree.Env = env // Save has deleted the scripts that cmd.Env names
 	if err = errors.Join(checkPublishable(ctx, r, w), tree.Checkout(ctx, commit, false)); err == nil {
 		w, err = tree.Publish(ctx, w, repo.Message{Subject: cmp.Or(s.Subject, backlog.ItemOf(t).Title), Trailers: s.Trailers})
 	}

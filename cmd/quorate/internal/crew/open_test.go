@@ -29,3 +29,27 @@ func TestOpenSavesAPersonsChanges(t *testing.T) {
 	f.expectItem(id, backlog.Merged, "")
 	f.expect("git show night:file", "agent\nperson")
 }
+
+func TestOpenHasTheTasksStash(t *testing.T) {
+	const lines = `#!/bin/sh -e
+echo person >> file
+git stash -q
+git merge -q --no-ff --no-edit $(git commit-tree -p HEAD -m side 'HEAD^{tree}')
+git stash pop -q
+echo restored >> file
+`
+	script := filepath.Join(t.TempDir(), "shell")
+	if err := os.WriteFile(script, []byte(lines), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("SHELL", script)
+	f := serialFixture(t)
+	f.agent("a", 1, f.obey)
+	id := f.add("echo agent > file; echo 'Go on?'")
+	f.run()
+	task, err := f.Client.Task(t.Context(), id, 0)
+	f.must(err)
+	branch, err := Open(t.Context(), f.Repo, &task, true)
+	f.must(err)
+	f.expect("git show "+branch+":file", "agent\nperson\nrestored")
+}
