@@ -7,6 +7,7 @@ fi
 git_dir=$(path --git-dir) || exit
 if ! is_agents "$git_dir"; then
 	case $1 in
+	list | show) exec "$crew_git" stash "$@" ;; # they change nothing
 	create | apply) # git merge and --autostash pass a commit from one to the other, and need no ref
 		if [ "$1" = create ] || printf '%s\n' "$@" | grep -Eqx '[0-9a-f]{40,}'; then
 			exec "$crew_git" stash "$@"

@@ -22,6 +22,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -192,6 +193,7 @@ func (t *Tree) createStash(ctx context.Context, dir string, stash []Stash) error
 	for _, name := range []string{"objects", "info", "shallow"} {
 		err = errors.Join(err, os.Symlink("../../../"+name, filepath.Join(dir, name)))
 	}
+	err = errors.Join(err, t.repo.linkToolDirs(dir))
 	var copied strings.Builder
 	for _, s := range stash {
 		_, storeErr := t.repo.git(ctx, "--git-dir="+dir, "update-ref", "--create-reflog", "-m", s.subject, stashRef, s.Commit)
@@ -199,6 +201,26 @@ func (t *Tree) createStash(ctx context.Context, dir string, stash []Stash) error
 		copied.WriteString(s.Commit + " " + s.ref + "\n")
 	}
 	return errors.Join(err, replaceFile(filepath.Join(dir, copiedRefsFile), copied.String(), 0o644))
+}
+
+// unlinkedDirs are the repository's directories that a stash must not share: its refs, the hooks that would see
+// changes of the stash's refs, and the state of the owner's unfinished commands.
+var unlinkedDirs = []string{"refs", "reftable", "logs", "worktrees", "hooks", "rebase-merge", "rebase-apply", "sequencer"}
+
+// linkToolDirs links the repository's other directories into a stash's git directory. Filters and merge drivers
+// find their programs and keys there, through git rev-parse --git-common-dir.
+func (r *Repo) linkToolDirs(dir string) error {
+	entries, err := os.ReadDir(r.dir)
+	for _, e := range entries {
+		st, statErr := os.Stat(filepath.Join(r.dir, e.Name()))
+		if statErr != nil || !st.IsDir() || slices.Contains(unlinkedDirs, e.Name()) {
+			continue
+		}
+		if linkErr := os.Symlink("../../../"+e.Name(), filepath.Join(dir, e.Name())); !errors.Is(linkErr, os.ErrExist) {
+			err = errors.Join(err, linkErr)
+		}
+	}
+	return err
 }
 
 // isolated reports whether the worktree with the given git directory has a stash of its own.

@@ -33,6 +33,16 @@ func TestOwnStashBehavesLikeGits(t *testing.T) {
 	}
 }
 
+func TestStashRunsAFilterFromTheGitDirectory(t *testing.T) {
+	r, tree := claimed(t)
+	endTurn(t, tree)
+	sh(t, r.Root, `mkdir .git/crypt && echo 'tr a-z n-za-m' > .git/crypt/rot && git config filter.crypt.required true &&
+		for f in clean smudge; do git config filter.crypt.$f 'sh "$(git rev-parse --git-common-dir)/crypt/rot"'; done &&
+		echo 'a filter=crypt' > .gitattributes && git add . && git commit -qm filter`)
+	startTurn(t, tree, "t1")
+	asAgent(t, tree, "echo x > a; git stash -q; git cat-file blob stash:a; git stash pop -q; cat a", "k\nx")
+}
+
 func TestStashIsRefusedInTheWorktreesOfOthers(t *testing.T) {
 	r, tree := claimed(t)
 	endTurn(t, tree)
@@ -44,6 +54,12 @@ func TestStashIsRefusedInTheWorktreesOfOthers(t *testing.T) {
 	for _, dir := range []string{r.Root, owners, later.Dir} {
 		asAgent(t, tree, "cd '"+dir+"'; echo x > a; git stash 2>&1 | grep -c 'is refused'; cat a", "1\nx")
 	}
+}
+
+func TestAgentListsTheStashOfTheOwnersCheckout(t *testing.T) {
+	r, tree := claimed(t)
+	sh(t, r.Root, "echo owner > a && git stash -qm mine")
+	asAgent(t, tree, "git -C '"+r.Root+"' stash list --format=%gs", "On main: mine")
 }
 
 func TestAgentRunsTheUsersGitWrapper(t *testing.T) {
