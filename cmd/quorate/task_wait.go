@@ -62,7 +62,7 @@ type deletedTasks struct {
 // mayMatchDeletedTasks reports whether a filter that matches some task could also have matched older, finished ones.
 func mayMatchDeletedTasks(f *api.TaskFilter) bool {
 	beginsAtTime := !f.Since.IsZero() || !f.FinishedSince.IsZero()
-	if beginsAtTime || f.Key != "" || f.Retrying {
+	if beginsAtTime || f.Key != "" || f.Retrying || f.DeadLetters {
 		return false
 	}
 	unfinished := []string{"submitted", "awaiting_approval", "ready", "assigned", "running", "unknown", "rolling_back"}
@@ -141,7 +141,7 @@ type taskWaitCmd struct {
 }
 
 func (*taskWaitCmd) Help() string {
-	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches, or if tasks of the --session were deleted; --since, --finished-since, --key and a filter for unfinished tasks skip that check.`
+	return `The command waits for every task, even after one has failed. Filters select the tasks that match when it starts, finished or not. It exits with 1 if none matches, or if tasks of the --session were deleted; --since, --finished-since, --key, --dead-letters and a filter for unfinished tasks skip that check.`
 }
 
 // Run waits for the selected tasks, and returns an error unless all complete.

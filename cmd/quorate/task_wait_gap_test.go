@@ -50,6 +50,7 @@ func TestWaitAndOutputReportDeletedTasks(t *testing.T) {
 		"gap":               {[]api.Task{whole, marked}, "--session=b", 1, `session "b" is incomplete`},
 		"gap before since":  {[]api.Task{whole, marked}, "--session=b --since=1h", 0, ""},
 		"gap beside a key":  {[]api.Task{whole, marked}, "--session=b --key=k", 0, ""},
+		"gap, dead letters": {[]api.Task{whole, marked}, "--session=b --dead-letters", 0, ""},
 		"gap, unfinished":   {[]api.Task{whole, marked}, "--session=b --state=queued,leased", 0, ""},
 		"gap, finished":     {[]api.Task{whole, marked}, "--session=b --state=queued,completed", 1, "is incomplete"},
 		"deleted meanwhile": {[]api.Task{whole, {}, whole}, "--session=b", 1, "1 of the selected tasks were deleted"},
