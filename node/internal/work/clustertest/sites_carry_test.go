@@ -329,3 +329,41 @@ func TestUploadWithAResultCanBeErasedOrPurgedAtOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestUploadCanBeErasedOrPurgedAtOnceAfterAnOutage(t *testing.T) {
+	for name, remove := range map[string]func(way, string){
+		"erase": func(w way, id string) { w.check(nodetest.Err(w.hub.Admin.Erase(w.t.Context(), id, "on request"))) },
+		"purge": func(w way, _ string) {
+			expectBulk(w.t, w.hub.Admin, api.TaskFilter{Action: w.plain}, bulkOf(api.BulkPurge), "1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLinked(t, nodetest.Options{Shards: 2}, func(t *testing.T, l *linked) {
+				w := l.up()
+				l.hub.Advance(3 * time.Minute)
+				id := w.origin.Submit(w.spec(w.plain, "k"))
+				copied := w.work(w.plain)
+				l.cut()
+				w.complete(copied, `"secret"`)
+				l.hub.Advance(3 * time.Second) // longer than the erasure's wait, but before the link's next comparison
+				l.reconnect()
+				w.expectResult(id, `"secret"`)
+				remove(w, copied.TaskID)
+			})
+		})
+	}
+}
+
+func TestChildOfAnUploadCanBePurgedAtOnce(t *testing.T) {
+	runLinked(t, nodetest.Options{Shards: 2}, func(t *testing.T, l *linked) {
+		w := l.up()
+		l.hub.Advance(3 * time.Minute)
+		id := w.origin.Submit(w.spec(w.plain, "k"))
+		copied := w.work(w.plain)
+		child := l.hub.Submit(api.TaskSpec{FleetID: shop, Action: "book", Target: "line", ParentTaskID: copied.TaskID})
+		l.check(nodetest.Err(l.hub.Admin.Cancel(t.Context(), child, "not needed")))
+		w.complete(copied, `"secret"`)
+		w.expectResult(id, `"secret"`)
+		expectBulk(t, l.hub.Admin, api.TaskFilter{Action: "book"}, bulkOf(api.BulkPurge), "1")
+	})
+}

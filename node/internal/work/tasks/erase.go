@@ -128,6 +128,7 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 	seen := map[ledger.TaskID]bool{}
 	var messages []task.MessagePlace
 	ancestors := n.retentionPolicy().ancestors
+	closes := closeWait{tasks: n}
 	for level := []derivedRequest{{ID: root}}; len(level) > 0; {
 		var origins []ledger.TaskID
 		var linked []derivedRequest
@@ -157,7 +158,9 @@ func (n *Tasks) family(ctx context.Context, root ledger.TaskID) (family []ledger
 			case ancestors.anyUnfinished(a.UndoCallers, a.CompletedMillis):
 				return nil, nil, errUndoOwed(q.ID, a.UndoCallers[0])
 			}
-			n.awaitClose(ctx, a.CompletedMillis, a.Carriers...)
+			for _, id := range a.Carriers {
+				closes.await(ctx, id)
+			}
 			carriers, unreported, err := n.finishedCarriers(ctx, q.ID, a.Carriers)
 			if err != nil {
 				return nil, nil, err

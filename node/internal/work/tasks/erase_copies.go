@@ -87,7 +87,6 @@ func (a *derivedResponse) describeCopy(t *task.Task) {
 	if !t.Steps.Owned || source.IsZero() || slices.Contains(p.Ancestors, source) {
 		return
 	}
-	a.CompletedMillis = t.CompletedMillis
 	a.Carriers = append([]ledger.TaskID{t.Spec.Parent}, t.Steps.AllCallers()...)
 	if source.Shard() == spec.ControlShard && source[descendantByte] == 0 {
 		source[descendantByte] = 1
@@ -95,25 +94,30 @@ func (a *derivedResponse) describeCopy(t *task.Task) {
 	}
 }
 
-// carrierCloseWait is how long after a copy's end an erasure or a purge waits for its carrier. A link that has reported
+// carrierCloseWait is how long one erasure, or one page of a purge, waits for carriers in total. A link that has reported
 // a result delays the close by half a second, to send it with its next upload.
 const carrierCloseWait = 2 * time.Second
 
-// awaitClose waits for the leased carriers of a copy that has just ended, unless they have nothing to erase. It ignores
-// errors, because its caller reads the carriers again.
-func (n *Tasks) awaitClose(ctx context.Context, copyEndedMillis int64, carriers ...ledger.TaskID) {
-	for _, id := range carriers {
-		wait := carrierCloseWait - time.Duration(max(n.LedgerMillis()-copyEndedMillis, 0))*time.Millisecond
-		if wait <= 0 {
-			return
-		}
-		t, _ := n.readTask(ctx, id)
-		state, _ := ledger.ParseState(t.State)
-		leased := state == ledger.StateAssigned || state == ledger.StateRunning
-		if t.Action == api.CarrierAction && leased && !n.awaitsOnlyClose(id, state) {
-			_, _ = n.Task(ctx, t.TaskID, wait)
-		}
+// closeWait waits for links to close their carriers. Its time starts with the first wait, and not at a copy's end, because
+// an outage or a slow line delays the report.
+type closeWait struct {
+	tasks *Tasks
+	until time.Time
+}
+
+// await waits for a leased carrier that has data to erase. It ignores errors, because its caller
+// reads the carrier again.
+func (w *closeWait) await(ctx context.Context, id ledger.TaskID) {
+	t, _ := w.tasks.readTask(ctx, id)
+	state, _ := ledger.ParseState(t.State)
+	leased := state == ledger.StateAssigned || state == ledger.StateRunning
+	if t.Action != api.CarrierAction || !leased || w.tasks.awaitsOnlyClose(id, state) {
+		return
 	}
+	if w.until.IsZero() {
+		w.until = time.Now().Add(carrierCloseWait)
+	}
+	_, _ = w.tasks.Task(ctx, t.TaskID, max(time.Until(w.until), 0))
 }
 
 // finishedCarriers returns the carriers of a copy that have its outcome and are erased with it. remains reports a carrier

@@ -119,11 +119,17 @@ func (b *bulk) refuseNeeded(ctx context.Context, items []*bulkItem, ancestors *a
 		}
 		return open[session]
 	}
-	for _, x := range items {
-		if IsCopy(x.Task) && x.CompletedAt != nil {
-			carrier, _ := ledger.ParseTaskID(x.ParentTaskID) // a node has rendered it
-			b.tasks.awaitClose(ctx, x.CompletedAt.UnixMilli(), carrier)
+	closes := closeWait{tasks: b.tasks}
+	read := ancestors.read
+	ancestors.read = func(id ledger.TaskID) ancestor { // a carrier also keeps the descendants of its copy
+		x := read(id)
+		if x.neededUntil != stillNeeded {
+			return x
 		}
+		closes.await(ctx, id)
+		return read(id)
+	}
+	for _, x := range items {
 		workflow := ancestors.neededBy(x.Task)
 		switch {
 		case x.RollbackFailed, x.Role == task.RoleSaga.String() && x.State == "failed":
