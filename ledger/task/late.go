@@ -23,10 +23,11 @@ func (t *Tasks) AcceptsLate(id shard.TaskID, agent string, epoch uint64) bool {
 }
 
 func (t *Tasks) acceptsLate(e *entry, agent string, epoch uint64) bool {
+	hasExpired := e.awaitsRetryAfterSilence() || t.expiredInDoubt(e)
 	switch {
 	case e.epoch != epoch || e.agent != agent || t.journal.Rules < shard.Format4:
 		return false
-	case !e.awaitsRetryAfterSilence() || epoch <= t.losses.Last().EpochFloor:
+	case !hasExpired || epoch <= t.losses.Last().EpochFloor:
 		return false
 	case e.steps != nil && e.steps.epoch > epoch:
 		return false
@@ -44,9 +45,16 @@ func (e *entry) awaitsRetryAfterSilence() bool {
 	return silent && (e.ended == endExpired || notFound)
 }
 
+// expiredInDoubt reports whether the task waits because a logged lease has expired without using an attempt. Since format 8.
+func (t *Tasks) expiredInDoubt(e *entry) bool {
+	waits := e.state == shard.StateReady || e.state == shard.StateSubmitted
+	returned := e.ended == endReleased && e.cause.code() == cause.LeaseExpired
+	return t.journal.Rules >= shard.Format8 && waits && returned
+}
+
 // reopenIfLate takes back the expiry of an attempt whose result has arrived after all.
 func (t *Tasks) reopenIfLate(e *entry, c *Complete) {
-	if e.attempts > 0 && t.acceptsLate(e, c.Agent, c.Epoch) {
+	if e.attempts > 0 && !t.expiredInDoubt(e) && t.acceptsLate(e, c.Agent, c.Epoch) {
 		e.attempts--
 		e.ended = endNone
 		if t.journal.Rules >= shard.Format7 && e.x != nil && e.x.Role == RoleVerify {

@@ -37,6 +37,8 @@ type Table struct {
 	classes atomic.Uint32                          // number of calls of Reclassify
 	CanPin  atomic.Bool                            // true once the shard has ledger format 3, which pins require
 	Retried atomic.Int32                           // number of slots with failed attempts; if 0, retries.go takes a fast path
+	// CanMarkExpiry is true once the shard has ledger format 8, in which a returned lease can still get its result.
+	CanMarkExpiry atomic.Bool
 	// Preferring is the number of slots with a Preference; if 0, leases skip the affinity checks.
 	Preferring atomic.Int32
 	// Unpacked is the number of waiting tasks above which the table packs slots; see table_packed.go.

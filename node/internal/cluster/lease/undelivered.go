@@ -2,6 +2,7 @@ package lease
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/task"
 )
 
@@ -100,7 +101,11 @@ func (d *Table) expireInDoubt(i uint32, nowMillis int64, cmds []ledger.Command, 
 		return cmds, d.expireUnproven(i, nowMillis, ready)
 	}
 	s.nextTry = nowMillis + ProposeAgainMs
-	return append(cmds, s.returnCommand()), ready
+	c := s.returnCommand()
+	if end, ok := c.(*task.EndAttempt); ok && d.CanMarkExpiry.Load() && s.lease.Expires+leaseSlackMs <= nowMillis {
+		end.Cause = cause.LeaseExpired // the ledger then accepts a late result
+	}
+	return append(cmds, c), ready
 }
 
 // ExpiredInDoubt reports whether a lease was returned as lost, without a log entry. The ledger cannot recognize its late result.

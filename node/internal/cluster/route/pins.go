@@ -27,10 +27,13 @@ func (n *Router) CommitPins(ctx context.Context, shard uint32, pins []ledger.Com
 	return ended, err
 }
 
-// enablePins lets the lease table pin (replicate) leases once the shard's ledger format supports that. The
-// caller must hold Mu.
+// enablePins lets the lease table pin (replicate) leases once the shard's ledger format supports that, and
+// likewise mark their expiry. The caller must hold Mu.
 func (m *TaskMachine) enablePins() {
 	if !m.LeaseTable.CanPin.Load() && m.Mu.Tasks.Format() >= ledger.Format3 {
 		m.LeaseTable.CanPin.Store(true)
+	}
+	if !m.LeaseTable.CanMarkExpiry.Load() && m.Mu.Tasks.Format() >= ledger.Format8 {
+		m.LeaseTable.CanMarkExpiry.Store(true)
 	}
 }

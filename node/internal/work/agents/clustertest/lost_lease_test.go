@@ -136,6 +136,23 @@ func TestExpiredLeaseInDoubtAcceptsOnlyItsResult(t *testing.T) {
 	})
 }
 
+func TestExpiredLoggedLeaseInDoubtAcceptsItsResult(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(_ *testing.T, c *nodetest.Cluster) {
+		c.Register("a", "build:go")
+		spec := build(lostLeasePeriod)
+		spec.AttemptTimeoutSeconds = 600
+		leader := c.Leader(1)
+		id := c.Submit(spec)
+		held := leader.MustLease("a")
+		leader.Kill()
+		leader.Restart()
+		c.Advance(2 * lostLeasePeriod)
+		expectAttempts(c, id, "ready", 0)
+		leader.MustComplete("a", held, `"done"`)
+		expectAttempts(c, id, "completed", 1)
+	})
+}
+
 func TestDeliveredLeaseUsesAnAttempt(t *testing.T) {
 	eachSingleAttempt(t, "started after the restart", 3, func(c *nodetest.Cluster, spec api.TaskSpec) {
 		follower := c.Follower(1)
