@@ -164,6 +164,7 @@ func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 }
 
 // stashConfig is the configuration of a stash's git directory. That lacks the repository's refs, so it must not prune.
+// It also lacks the submodules, and a recursive checkout would connect them to it.
 const stashConfig = `[include]
 path = ../../../config
 [core]
@@ -176,6 +177,8 @@ preciousObjects = true
 auto = 0
 [maintenance]
 auto = false
+[submodule]
+recurse = false
 [lfs]
 storage = %s
 `
@@ -204,8 +207,8 @@ func (t *Tree) createStash(ctx context.Context, dir string, stash []Stash) error
 }
 
 // unlinkedDirs are the repository's directories that a stash must not share: its refs, the hooks that would see
-// changes of the stash's refs, and the state of the owner's unfinished commands.
-var unlinkedDirs = []string{"refs", "reftable", "logs", "worktrees", "hooks", "rebase-merge", "rebase-apply", "sequencer"}
+// changes of the stash's refs, the owner's submodules, and the state of the owner's unfinished commands.
+var unlinkedDirs = []string{"refs", "reftable", "logs", "worktrees", "hooks", "modules", "rebase-merge", "rebase-apply", "sequencer"}
 
 // linkToolDirs links the repository's other directories into a stash's git directory. Filters and merge drivers
 // find their programs and keys there, through git rev-parse --git-common-dir.

@@ -43,6 +43,22 @@ func TestStashRunsAFilterFromTheGitDirectory(t *testing.T) {
 	asAgent(t, tree, "echo x > a; git stash -q; git cat-file blob stash:a; git stash pop -q; cat a", "k\nx")
 }
 
+func TestStashLeavesTheOwnersSubmoduleAlone(t *testing.T) {
+	r, tree := claimed(t)
+	endTurn(t, tree)
+	lib := t.TempDir()
+	sh(t, r.Root, "git clone -q . '"+lib+"' && git -c protocol.file.allow=always submodule -q add '"+lib+`' lib && git commit -qm lib &&
+		git config submodule.recurse true && git -C lib switch -qc mine && echo staged > lib/s && git -C lib add s`)
+	const showSubmodule = "git -C lib status -sb && git -C lib config core.worktree"
+	before := sh(t, r.Root, showSubmodule)
+	startTurn(t, tree, "t1")
+	asAgent(t, tree, `git -c protocol.file.allow=always submodule -q update --init; echo x > a; git add a
+		git stash -q --keep-index; git stash pop -q; git status -s`, "M  a")
+	if after := sh(t, r.Root, showSubmodule); after != before {
+		t.Errorf("the owner's submodule is %q, want %q", after, before)
+	}
+}
+
 func TestStashIsRefusedInTheWorktreesOfOthers(t *testing.T) {
 	r, tree := claimed(t)
 	endTurn(t, tree)
