@@ -32,6 +32,7 @@ func TestOpenSavesAPersonsChanges(t *testing.T) {
 
 func TestOpenHasTheTasksStash(t *testing.T) {
 	const lines = `#!/bin/sh -e
+[ -z "$GIT_EXEC_PATH" ] # an editor that outlives the shell would keep a deleted directory in it
 echo person >> file
 git stash -q
 git merge -q --no-ff --no-edit $(git commit-tree -p HEAD -m side 'HEAD^{tree}')

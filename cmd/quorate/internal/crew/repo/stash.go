@@ -47,6 +47,12 @@ func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
 
 // AgentEnv returns env with the variables that lead git stash to the isolated worktree's own stash.
 func (t *Tree) AgentEnv(env []string) []string {
+	return append(t.PersonEnv(env), "GIT_EXEC_PATH="+t.scripts)
+}
+
+// PersonEnv is like AgentEnv, but changes only PATH. A person's editor or tmux may outlive the scripts, and git finds
+// none of its programs if GIT_EXEC_PATH names a deleted directory.
+func (t *Tree) PersonEnv(env []string) []string {
 	first := filepath.Join(t.scripts, pathDirName)
 	path := first
 	for _, v := range env {
@@ -54,7 +60,7 @@ func (t *Tree) AgentEnv(env []string) []string {
 			path = first + string(os.PathListSeparator) + rest
 		}
 	}
-	return append(env, "PATH="+path, "GIT_EXEC_PATH="+t.scripts)
+	return append(env, "PATH="+path)
 }
 
 // isolate is like Isolate, but fills the stash with the entries, oldest first.
