@@ -54,8 +54,11 @@ func (t *Tasks) expiredInDoubt(e *entry) bool {
 
 // reopenIfLate takes back the expiry of an attempt whose result has arrived after all.
 func (t *Tasks) reopenIfLate(e *entry, c *Complete) {
-	if e.attempts > 0 && !t.expiredInDoubt(e) && t.acceptsLate(e, c.Agent, c.Epoch) {
-		e.attempts--
+	inDoubt := t.expiredInDoubt(e)
+	if (e.attempts > 0 || inDoubt) && t.acceptsLate(e, c.Agent, c.Epoch) {
+		if !inDoubt {
+			e.attempts--
+		}
 		e.ended = endNone
 		if t.journal.Rules >= shard.Format7 && e.x != nil && e.x.Role == RoleVerify {
 			e.ready = e.created // the answer is from before the retry, and perhaps from before the effect
