@@ -33,6 +33,7 @@ func TestOpenSavesAPersonsChanges(t *testing.T) {
 func TestOpenHasTheTasksStash(t *testing.T) {
 	const lines = `#!/bin/sh -e
 [ -z "$GIT_EXEC_PATH" ] # an editor that outlives the shell would keep a deleted directory in it
+export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@example.com GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@example.com
 echo person >> file
 git stash -q
 git merge -q --no-ff --no-edit $(git commit-tree -p HEAD -m side 'HEAD^{tree}')
