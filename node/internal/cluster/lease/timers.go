@@ -93,7 +93,7 @@ func (d *Table) Due(nowMillis int64) (cmds []ledger.Command, asks []Unconfirmed)
 			}
 		case s.wait != nil && passed(s.wait.offerEnds, nowMillis):
 			back = d.offerExpired(i, back)
-		case l.doubted && s.overdue(offset, nowMillis) && d.countLoss(s):
+		case l.doubted && d.mustReturn(s, offset, nowMillis) && d.countLoss(s):
 			cmds, back = d.expireInDoubt(i, nowMillis, cmds, back)
 		case l.unproven && !s.ending && l.Expires+leaseSlackMs <= nowMillis:
 			back = d.expireUnproven(i, nowMillis, back)

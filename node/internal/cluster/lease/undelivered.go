@@ -88,10 +88,14 @@ func (d *Table) countLoss(s *slot) bool {
 	return true
 }
 
-// overdue reports whether a lease has expired, or its attempt has exceeded its time limit.
-func (s *slot) overdue(offset, nowMillis int64) bool {
+// mustReturn reports whether a lease in doubt has expired, or its attempt has exceeded its time limit. Before format 8, a
+// logged lease expires as usual instead, because the ledger would refuse its late result after a return.
+func (d *Table) mustReturn(s *slot, offset, nowMillis int64) bool {
+	if s.lease.Expires+leaseSlackMs <= nowMillis {
+		return !s.brief.Logged || d.CanMarkExpiry.Load()
+	}
 	deadline := s.attemptDeadline(offset)
-	return s.lease.Expires+leaseSlackMs <= nowMillis || deadline > 0 && deadline <= nowMillis
+	return deadline > 0 && deadline <= nowMillis
 }
 
 // expireInDoubt takes back an overdue lease, by appending to either the commands to propose or the tasks to queue.
@@ -102,7 +106,7 @@ func (d *Table) expireInDoubt(i uint32, nowMillis int64, cmds []ledger.Command, 
 	}
 	s.nextTry = nowMillis + ProposeAgainMs
 	c := s.returnCommand()
-	if end, ok := c.(*task.EndAttempt); ok && d.CanMarkExpiry.Load() && s.lease.Expires+leaseSlackMs <= nowMillis {
+	if end, ok := c.(*task.EndAttempt); ok && s.lease.Expires+leaseSlackMs <= nowMillis {
 		end.Cause = cause.LeaseExpired // the ledger then accepts a late result
 	}
 	return append(cmds, c), ready

@@ -4,9 +4,12 @@ package clustertest_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -136,21 +139,31 @@ func TestExpiredLeaseInDoubtAcceptsOnlyItsResult(t *testing.T) {
 	})
 }
 
+// Format 7 accepts a late result only after an expiry that has used an attempt.
 func TestExpiredLoggedLeaseInDoubtAcceptsItsResult(t *testing.T) {
-	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(_ *testing.T, c *nodetest.Cluster) {
-		c.Register("a", "build:go")
-		spec := build(lostLeasePeriod)
-		spec.AttemptTimeoutSeconds = 600
-		leader := c.Leader(1)
-		id := c.Submit(spec)
-		held := leader.MustLease("a")
-		leader.Kill()
-		leader.Restart()
-		c.Advance(2 * lostLeasePeriod)
-		expectAttempts(c, id, "ready", 0)
-		leader.MustComplete("a", held, `"done"`)
-		expectAttempts(c, id, "completed", 1)
-	})
+	for format, attempts := range map[int]int{ledger.Format7: 1, ledger.Format8: 0} {
+		options := nodetest.Options{Nodes: 1, MaxFormat: func(string) uint8 { return ledger.FormatNow }}
+		options.Config = func(cfg *node.Config) { cfg.HoldFormat = format }
+		t.Run(fmt.Sprint("format ", format), func(t *testing.T) {
+			nodetest.Run(t, options, func(_ *testing.T, c *nodetest.Cluster) {
+				c.Register("a", "build:go")
+				spec := build(lostLeasePeriod)
+				spec.AttemptTimeoutSeconds = 600
+				leader := c.Leader(1)
+				id := c.Submit(spec)
+				held := leader.MustLease("a")
+				leader.Kill()
+				leader.Restart()
+				c.Advance(2 * lostLeasePeriod)
+				expired := leader.MustTask(id)
+				leader.MustComplete("a", held, `"done"`)
+				expectAttempts(c, id, "completed", 1)
+				if expired.State != "ready" || int(expired.Attempts) != attempts {
+					c.T().Fatalf("the expired task was %s after %d attempts, want ready after %d", expired.State, expired.Attempts, attempts)
+				}
+			})
+		})
+	}
 }
 
 func TestDeliveredLeaseUsesAnAttempt(t *testing.T) {
