@@ -201,6 +201,11 @@ func (d *direction) releaseForgotten(ctx context.Context, leased []api.Held) err
 	}
 	leased = slices.DeleteFunc(leased, func(l api.Held) bool { return queued[l] })
 	d.expect(leased...)
+	for _, l := range leased {
+		if c := d.carriers[l.TaskID]; c != nil {
+			c.carriedAt = time.Time{} // a late poll delivers it with a stale epoch, so its close must not be deferred
+		}
+	}
 	_, err := exchange(ctx, d.receiver, leased, func(list []api.Held) api.LinkExchange { return api.LinkExchange{Release: list} })
 	return err
 }

@@ -354,6 +354,23 @@ func TestUploadCanBeErasedOrPurgedAtOnceAfterAnOutage(t *testing.T) {
 	}
 }
 
+// A comparison that overlaps an outage releases the carrier that a poll is about to deliver.
+func TestReleasedCarrierClosesWithoutAnotherComparison(t *testing.T) {
+	runLinked(t, nodetest.Options{Shards: 2}, func(t *testing.T, l *linked) {
+		w := l.up()
+		l.hub.Advance(3 * time.Minute)
+		id := w.origin.Submit(w.spec(w.plain, "k"))
+		copied := w.work(w.plain)
+		l.cut()
+		w.complete(copied, `"secret"`)
+		l.hub.Advance(6 * time.Second)
+		l.reconnect()
+		w.expectResult(id, `"secret"`)
+		l.hub.Advance(time.Second)
+		w.check(nodetest.Err(w.hub.Admin.Erase(t.Context(), copied.TaskID, "on request")))
+	})
+}
+
 func TestChildOfAnUploadCanBePurgedAtOnce(t *testing.T) {
 	runLinked(t, nodetest.Options{Shards: 2}, func(t *testing.T, l *linked) {
 		w := l.up()
