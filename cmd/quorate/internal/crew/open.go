@@ -62,7 +62,10 @@ func Open(ctx context.Context, r *repo.Repo, t *api.Task, shell bool) (branch st
 		dir = filepath.Join(dir, s.Subdir)
 	}
 	env := append(git.Environ(), "PWD="+dir, "QUORATE_CREW=1")
-	cmd.Dir, cmd.Env = dir, tree.PersonEnv(env)
+	cmd.Dir = dir
+	if cmd.Env, err = tree.PersonEnv(ctx, env); err != nil {
+		return "", errors.Join(err, tree.EndIsolation(ctx))
+	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	runErr := cmd.Run()
 	if _, exited := errors.AsType[*exec.ExitError](runErr); exited {

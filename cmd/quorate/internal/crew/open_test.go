@@ -32,11 +32,14 @@ func TestOpenSavesAPersonsChanges(t *testing.T) {
 
 func TestOpenHasTheTasksStash(t *testing.T) {
 	const lines = `#!/bin/sh -e
-[ -z "$GIT_EXEC_PATH" ] # an editor that outlives the shell would keep a deleted directory in it
+printf %s "$GIT_EXEC_PATH" > "$0.exec-path"
 export GIT_AUTHOR_NAME=a GIT_AUTHOR_EMAIL=a@example.com GIT_COMMITTER_NAME=a GIT_COMMITTER_EMAIL=a@example.com
 echo person >> file
 git stash -q
-git merge -q --no-ff --no-edit $(git commit-tree -p HEAD -m side 'HEAD^{tree}')
+(
+	PATH=${PATH#*:} # as after a login shell
+	git merge -q --no-ff --no-edit $(git commit-tree -p HEAD -m side 'HEAD^{tree}')
+)
 git stash pop -q
 echo restored >> file
 `
@@ -54,4 +57,6 @@ echo restored >> file
 	branch, err := Open(t.Context(), f.Repo, &task, true)
 	f.must(err)
 	f.expect("git show "+branch+":file", "agent\nperson\nrestored")
+	// An editor that outlives the shell must still find git's programs.
+	f.expect("GIT_EXEC_PATH=$(cat '"+script+".exec-path') git submodule status && echo found", "found")
 }

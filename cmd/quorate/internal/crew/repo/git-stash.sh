@@ -64,7 +64,7 @@ pending=
 for file in MERGE_HEAD MERGE_MODE MERGE_MSG SQUASH_MSG CHERRY_PICK_HEAD REVERT_HEAD; do
 	[ -f "$git_dir/$file" ] && cp "$git_dir/$file" "$own_dir" && pending="$pending $file"
 done
-own stash "$@"
+own -c submodule.recurse=false stash "$@" # a recursive checkout would connect the submodules to the stash's directory
 status=$?
 for file in $pending; do
 	[ -f "$own_dir/$file" ] || rm -f "$git_dir/$file"

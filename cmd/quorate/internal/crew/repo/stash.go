@@ -47,12 +47,6 @@ func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
 
 // AgentEnv returns env with the variables that lead git stash to the isolated worktree's own stash.
 func (t *Tree) AgentEnv(env []string) []string {
-	return append(t.PersonEnv(env), "GIT_EXEC_PATH="+t.scripts)
-}
-
-// PersonEnv is like AgentEnv, but changes only PATH. A person's editor or tmux may outlive the scripts, and git finds
-// none of its programs if GIT_EXEC_PATH names a deleted directory.
-func (t *Tree) PersonEnv(env []string) []string {
 	first := filepath.Join(t.scripts, pathDirName)
 	path := first
 	for _, v := range env {
@@ -60,7 +54,7 @@ func (t *Tree) PersonEnv(env []string) []string {
 			path = first + string(os.PathListSeparator) + rest
 		}
 	}
-	return append(env, "PATH="+path)
+	return append(env, "PATH="+path, "GIT_EXEC_PATH="+t.scripts)
 }
 
 // isolate is like Isolate, but fills the stash with the entries, oldest first.
@@ -134,7 +128,7 @@ func scriptVariable(name, value string) string {
 
 // writeScripts fills t.scripts with the two scripts, and with links to git's other programs.
 func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
-	execPath, err := t.git(ctx, "--exec-path")
+	execPath, err := t.execPath(ctx)
 	usersGit, lookErr := exec.LookPath("git")
 	worktrees, listErr := os.ReadDir(filepath.Dir(gitDir))
 	pathDir := filepath.Join(t.scripts, pathDirName)
@@ -170,7 +164,6 @@ func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 }
 
 // stashConfig is the configuration of a stash's git directory. That lacks the repository's refs, so it must not prune.
-// It also lacks the submodules, and a recursive checkout would connect them to it.
 const stashConfig = `[include]
 path = ../../../config
 [core]
@@ -183,8 +176,6 @@ preciousObjects = true
 auto = 0
 [maintenance]
 auto = false
-[submodule]
-recurse = false
 [lfs]
 storage = %s
 `
@@ -268,6 +259,7 @@ func (t *Tree) rejoin(ctx context.Context, gitDir string) error {
 	t.repo.removeInclude(ctx, gitDir)
 	_, _ = t.repo.git(ctx, "update-ref", "-d", pinRef(gitDir))                 // the next turn tries again
 	_, _ = t.repo.git(ctx, "--git-dir="+gitDir, "update-ref", "-d", mirrorRef) // git.sh updates it before each use
+	restoreExecLink(gitDir)
 	removeScriptsAlias(dir)
 	return os.RemoveAll(dir)
 }

@@ -53,7 +53,7 @@ func TestStashLeavesTheOwnersSubmoduleAlone(t *testing.T) {
 	before := sh(t, r.Root, showSubmodule)
 	startTurn(t, tree, "t1")
 	asAgent(t, tree, `git -c protocol.file.allow=always submodule -q update --init; echo x > a; git add a
-		git stash -q --keep-index; git stash pop -q; git status -s`, "M  a")
+		git -c submodule.recurse=true stash -q --keep-index; git stash pop -q; git status -s`, "M  a")
 	if after := sh(t, r.Root, showSubmodule); after != before {
 		t.Errorf("the owner's submodule is %q, want %q", after, before)
 	}
