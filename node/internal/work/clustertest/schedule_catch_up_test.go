@@ -49,3 +49,26 @@ func TestCatchUpSkipsNoTimeOfAShortOutage(t *testing.T) {
 		})
 	}
 }
+
+// The runner reads the clock before it waits for the control shard, so that reading may predate a resumption.
+func TestTimesOfAPauseDoNotFireAfterTheRunnerHasWaited(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		runner, controlLeader := c.Leader(1), c.Follower(1)
+		c.TransferLeader(0, controlLeader)
+		busy := api.TaskSpec{Action: "other", Target: "it"}
+		putSchedule(c, api.Schedule{Name: "busy", Cron: "* * * * * *", Task: busy, Overlap: api.OverlapAllow})
+		putSchedule(c, api.Schedule{Name: "s", Cron: "* * * * * *", Task: tick, Overlap: api.OverlapAllow, Missed: api.MissedAll, Paused: new(true)})
+		awaitMore(c, "busy")
+		c.Cut(runner.Host, controlLeader.Host)
+		c.Advance(3 * time.Second)
+		resumed := time.Now()
+		c.ExpectCode("", nodetest.Err(c.ClientOf(controlLeader).ResumeSchedule(t.Context(), api.ScheduleRef{Name: "s"})))
+		c.Heal()
+		for _, f := range awaitMore(c, "s").Recent {
+			if f.Outcome == api.FiringFired && !f.At.After(resumed) {
+				t.Errorf("%v has fired, want no time before the resumption at %v", f.At, resumed)
+			}
+		}
+	})
+}

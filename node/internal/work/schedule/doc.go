@@ -10,7 +10,8 @@
 //     leader's term. No time fires twice, whatever happens to leaders, to retention or to the idempotency key.
 //   - Progress passes a time only together with its outcome: fired, skipped or rejected.
 //   - The runner reads the clock, then catches up with the control shard, then fires. No time after an
-//     acknowledged pause, change or deletion fires under the old definition.
+//     acknowledged pause, change or deletion fires under the old definition. No definition is planned with a
+//     reading of the clock that predates it.
 //   - The work for one schedule is bounded by api.MaxScheduleCatchUp, however far the clock has jumped.
 //
 // # Design decisions

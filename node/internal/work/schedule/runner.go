@@ -87,8 +87,8 @@ func (r *runner) round() (time.Duration, bool) {
 	if term != r.term {
 		r.term, r.jobs, r.sweep = term, nil, true
 	}
-	now := r.Cfg.Clock.Calendar().UnixMilli()
 	r.reload()
+	now := r.Cfg.Clock.Calendar().UnixMilli()
 	if now < r.last-clockPoll.Milliseconds() { // the clock was set back, perhaps into a hole
 		for _, j := range r.jobs {
 			j.wake = 0
@@ -97,11 +97,14 @@ func (r *runner) round() (time.Duration, bool) {
 	r.last = now
 	r.sweep = r.sweep && len(r.orphans(m)) > 0
 	if r.sweep || r.earliest() <= now {
+		due := r.due(now)
 		if r.AwaitControl(r.Ctx) != nil {
 			return retryPause, true
 		}
 		r.reload()
-		for batch := range slices.Chunk(r.due(now), maxBatch) {
+		// A definition that has changed meanwhile may be newer than now, so it waits for the next round.
+		due = slices.DeleteFunc(due, func(j *job) bool { return r.jobs[j.id] != j })
+		for batch := range slices.Chunk(due, maxBatch) {
 			r.advance(m, batch, now)
 		}
 		if r.sweep {
