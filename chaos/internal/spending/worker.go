@@ -120,7 +120,17 @@ func (h *holder) failAfterRefusal(ctx context.Context, failure api.Settlement) b
 	return true
 }
 
-func (h *holder) anyNode() wire.Client { return h.round.nodes[h.load.Draw(len(h.round.nodes))] }
+// anyNode returns one of the round's nodes. Once those may have been removed, no rule counts them, and it returns any node.
+func (h *holder) anyNode() wire.Client {
+	l := h.load
+	l.mu.Lock()
+	mayBeRemoved := l.keepsLosing
+	l.mu.Unlock()
+	if mayBeRemoved {
+		return l.AnyDirect()
+	}
+	return h.round.nodes[l.Draw(len(h.round.nodes))]
+}
 
 func (h *holder) renew(node wire.Client) error {
 	return caller.CallNode(h.round.ctx, node, http.MethodPost, "/v1/tasks/"+h.task.TaskID+"/renew", api.Claim{AgentID: agent, Epoch: h.task.Epoch}, nil)
