@@ -17,9 +17,9 @@ import (
 // clockResolution allows for the ledger's rounding of times.
 const clockResolution = 2 * time.Millisecond
 
-// ledgerSkew allows for the difference between the nodes' ledger times while these are ahead of their clocks. A node that
-// reconnects can then move the others forward.
-const ledgerSkew = time.Second
+// ledgerSkew equals the node's clock.Tolerance. A smaller step of ledger time, as when a wrong clock is corrected or a node
+// reconnects, is not recorded, so it postpones no wait.
+const ledgerSkew = 2 * time.Second
 
 // job is the model of one task. It decides what the task's holders, hooks and person do, and checks what they see.
 // Its methods do no I/O, and take the time as an argument. Call them through [job.with].
