@@ -48,6 +48,7 @@ echo restored >> file
 		t.Fatal(err)
 	}
 	t.Setenv("SHELL", script)
+	t.Setenv("TMPDIR", t.TempDir())
 	f := serialFixture(t)
 	f.agent("a", 1, f.obey)
 	id := f.add("echo agent > file; echo 'Go on?'")
@@ -57,6 +58,12 @@ echo restored >> file
 	branch, err := Open(t.Context(), f.Repo, &task, true)
 	f.must(err)
 	f.expect("git show "+branch+":file", "agent\nperson\nrestored")
-	// An editor that outlives the shell must still find git's programs.
-	f.expect("GIT_EXEC_PATH=$(cat '"+script+".exec-path') git submodule status && echo found", "found")
+
+	// A tmux that outlives the shell must still find git's programs, also after another shell and without the worktree.
+	execPath, err := os.ReadFile(script + ".exec-path")
+	f.must(err)
+	t.Setenv("GIT_EXEC_PATH", string(execPath))
+	_, err = Open(t.Context(), f.Repo, &task, true)
+	f.must(err)
+	f.expect(`rm -r "$(git rev-parse --git-common-dir)/worktrees"; GIT_EXEC_PATH='`+string(execPath)+"' git submodule status && echo found", "found")
 }

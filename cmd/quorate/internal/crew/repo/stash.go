@@ -46,15 +46,17 @@ const (
 func (t *Tree) Isolate(ctx context.Context) error { return t.isolate(ctx, nil) }
 
 // AgentEnv returns env with the variables that lead git stash to the isolated worktree's own stash.
-func (t *Tree) AgentEnv(env []string) []string {
-	first := filepath.Join(t.scripts, pathDirName)
+func (t *Tree) AgentEnv(env []string) []string { return withScripts(env, t.scripts) }
+
+func withScripts(env []string, scripts string) []string {
+	first := filepath.Join(scripts, pathDirName)
 	path := first
 	for _, v := range env {
 		if rest, ok := strings.CutPrefix(v, "PATH="); ok {
 			path = first + string(os.PathListSeparator) + rest
 		}
 	}
-	return append(env, "PATH="+path, "GIT_EXEC_PATH="+t.scripts)
+	return append(env, "PATH="+path, "GIT_EXEC_PATH="+scripts)
 }
 
 // isolate is like Isolate, but fills the stash with the entries, oldest first.
@@ -126,6 +128,18 @@ func scriptVariable(name, value string) string {
 	return "crew_" + name + "='" + strings.ReplaceAll(value, "'", `'\''`) + "'\n"
 }
 
+// programsLink, below the scripts, leads to git's own programs.
+const programsLink = "programs"
+
+// execPath returns the directory of git's own programs, even if this process has inherited another stash's scripts.
+func (t *Tree) execPath(ctx context.Context) (string, error) {
+	dir, err := t.git(ctx, "--exec-path")
+	if programs, linkErr := os.Readlink(filepath.Join(dir, programsLink)); err == nil && linkErr == nil {
+		return programs, nil
+	}
+	return dir, err
+}
+
 // writeScripts fills t.scripts with the two scripts, and with links to git's other programs.
 func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 	execPath, err := t.execPath(ctx)
@@ -152,6 +166,7 @@ func (t *Tree) writeScripts(ctx context.Context, gitDir string) error {
 	scripts := map[string]string{"git": gitScript, "git-quorate-stash": stashScript,
 		pathDirName + "/git": scriptVariable("users_git", usersGit) + gitScript}
 	programs, err := os.ReadDir(execPath)
+	err = errors.Join(err, os.Symlink(execPath, filepath.Join(t.scripts, programsLink)))
 	for _, p := range programs {
 		if scripts[p.Name()] == "" {
 			err = errors.Join(err, os.Symlink(filepath.Join(execPath, p.Name()), filepath.Join(t.scripts, p.Name())))
@@ -259,7 +274,7 @@ func (t *Tree) rejoin(ctx context.Context, gitDir string) error {
 	t.repo.removeInclude(ctx, gitDir)
 	_, _ = t.repo.git(ctx, "update-ref", "-d", pinRef(gitDir))                 // the next turn tries again
 	_, _ = t.repo.git(ctx, "--git-dir="+gitDir, "update-ref", "-d", mirrorRef) // git.sh updates it before each use
-	restoreExecLink(gitDir)
+	redirectPersonsAlias(dir)
 	removeScriptsAlias(dir)
 	return os.RemoveAll(dir)
 }

@@ -93,3 +93,10 @@ exec '` + sh(t, dir, "command -v git") + `' "$@"
 	// Git's own calls of reset do not pass through the wrapper.
 	asAgent(t, tree, "echo x > a; git stash -q; cat a; git stash pop -q; unset GIT_EXEC_PATH; git rebase -q --autostash main >&2; cat a", "x")
 }
+
+func TestTurnStartsInsideAnotherTurnsEnvironment(t *testing.T) {
+	_, outer := claimed(t)
+	t.Setenv("GIT_EXEC_PATH", outer.scripts)
+	_, inner := claimed(t)
+	asAgent(t, inner, "echo x > a; git stash -q; git stash pop -q; cat a", "x")
+}
