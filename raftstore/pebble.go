@@ -58,10 +58,7 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 		EventListener: &pebble.EventListener{
 			// Typically a full disk or an unreadable table. A failed fsync stops the store through
 			// bufferedFS.
-			BackgroundError: func(err error) {
-				scheduler.failed.Store(true)
-				logger.Errorf("background work failed, it will be retried: %v", err)
-			},
+			BackgroundError: func(err error) { logger.Errorf("background work failed, it will be retried: %v", err) },
 			// The reader also gets the error, but see Config.OnDamage.
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				fatal(fmt.Errorf("%s: %s: %v: %w", name, info.Path, info.Details, ErrCorrupt))
@@ -84,6 +81,12 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	told.opening.Store(true)
 	opts.FS = told
 	tune(opts)
+	// The scheduler must see every error, also those that tune keeps out of the log.
+	report := opts.EventListener.BackgroundError
+	opts.EventListener.BackgroundError = func(err error) {
+		scheduler.failed.Store(true)
+		report(err)
+	}
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", dir, err)

@@ -21,8 +21,10 @@ func TestFailedCompactionIsRetriedAfterAPause(t *testing.T) {
 		}
 		return nil
 	}))
-	failed, succeeded := make(chan time.Time, 2), make(chan struct{}, 1)
+	failed, succeeded := make(chan time.Time, 3), make(chan struct{}, 1)
 	observe := func(o *pebble.Options) {
+		// Like the state database, this one logs only its first error.
+		o.EventListener.BackgroundError = (&backgroundErrors{log: o.EventListener.BackgroundError}).handle
 		o.EventListener.CompactionEnd = func(info pebble.CompactionInfo) {
 			switch {
 			case info.Err != nil && len(failed) < cap(failed):
@@ -42,9 +44,13 @@ func TestFailedCompactionIsRetriedAfterAPause(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	first := <-failed
-	if pause := (<-failed).Sub(first); pause < compactionRetryPause {
-		t.Errorf("a compaction was retried after %v, want at least %v", pause, compactionRetryPause)
+	previous := <-failed
+	for retry := 1; retry < cap(failed); retry++ {
+		next := <-failed
+		if pause := next.Sub(previous); pause < compactionRetryPause {
+			t.Errorf("retry %d of a compaction came after %v, want at least %v", retry, pause, compactionRetryPause)
+		}
+		previous = next
 	}
 	unreadable.Store(false)
 	<-succeeded
