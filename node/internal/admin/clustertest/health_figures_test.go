@@ -47,6 +47,8 @@ func TestQueuePositionCountsAllShards(t *testing.T) {
 
 func TestWhyOmitsFleetsThatShareNoAgent(t *testing.T) {
 	inShop(t, func(t *testing.T, s *shop) {
+		s.Advance(time.Second) // Why reads the local replica, which must have applied the registration of ada
+
 		for i := range 9 { // ada can pack, but only for shop
 			s.Submit(api.TaskSpec{FleetID: "bank", Action: "pack", Target: "box", IdempotencyKey: fmt.Sprint(i)})
 		}
