@@ -12,8 +12,8 @@ const (
 	statisticsPause       = 5 * time.Second // replaced tables stay on disk meanwhile
 )
 
-// backgroundErrors keeps failing background work of Pebble from spinning and from flooding the log. Compactions back
-// off by themselves, but the statistics collector retries an unreadable table at once.
+// backgroundErrors keeps failing background work of Pebble from flooding the log, and delays the statistics collector,
+// which retries an unreadable table at once. It cannot delay a compaction, and Pebble retries one within L0 at once.
 type backgroundErrors struct {
 	log     func(error)
 	closing <-chan struct{}
