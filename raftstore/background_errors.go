@@ -13,7 +13,7 @@ const (
 )
 
 // backgroundErrors keeps failing background work of Pebble from flooding the log, and delays the statistics collector,
-// which retries an unreadable table at once. It cannot delay a compaction, and Pebble retries one within L0 at once.
+// which retries an unreadable table at once. backoffScheduler delays the retries of compactions.
 type backgroundErrors struct {
 	log     func(error)
 	closing <-chan struct{}

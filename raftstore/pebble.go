@@ -70,7 +70,8 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	// Compactions run one at a time and each starts the next. The default scheduler's 100 ms
 	// polling is therefore useless, and would wake an idle node 20 times a second.
 	opts.CompactionConcurrencyRange = func() (lower, upper int) { return 1, 1 }
-	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	scheduler := newBackoffScheduler(pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest())
+	opts.Experimental.CompactionScheduler = scheduler
 	// Stronger settings use zstd, which is slow without cgo.
 	opts.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
 	if fs == nil || fs == vfs.Default {
@@ -80,6 +81,12 @@ func openPebble(name, dir string, fs vfs.FS, cache *pebble.Cache, tune func(*peb
 	told.opening.Store(true)
 	opts.FS = told
 	tune(opts)
+	// The scheduler must see every error, also those that tune keeps out of the log.
+	report := opts.EventListener.BackgroundError
+	opts.EventListener.BackgroundError = func(err error) {
+		scheduler.failed.Store(true)
+		report(err)
+	}
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", dir, err)

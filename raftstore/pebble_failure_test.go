@@ -15,8 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// Pebble panics if a manual compaction is cancelled while it waits for a slot that no running compaction holds. A
-// failed compaction must therefore free its slot at once, and cannot keep it to delay a retry.
+// Pebble panics if it caches a manual compaction while none runs, and the caller then cancels it. A failed compaction
+// for which no other waited must therefore free its slot before it pauses.
 func TestManualCompactionFollowsAFailedOneAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
