@@ -9,7 +9,9 @@ package raftstore
 //
 //   - After TrySchedule, Pebble may ask again at any time, so the slot is freed first. The pause then delays the
 //     retry that Pebble starts when Done returns.
-//   - After Schedule, Pebble still waits and caches nothing. Freeing the slot starts the retry, so the pause comes first.
+//   - After Schedule, Pebble still waits, and caches nothing during the pause. Freeing the slot starts the retry, so
+//     the pause comes first. Only compactions with a score need that. Pebble does not retry a manual one, whose caller
+//     would otherwise wait before each further range.
 
 import (
 	"context"
@@ -25,6 +27,7 @@ const compactionRetryPause = 100 * time.Millisecond
 type backoffScheduler struct {
 	pebble.CompactionScheduler
 	failed    atomic.Bool // background work has failed since the last pause
+	scored    atomic.Bool // the waiting compaction was picked for its level's score
 	closing   <-chan struct{}
 	endPauses context.CancelFunc
 }
@@ -67,25 +70,32 @@ type backoffDB struct {
 	scheduler *backoffScheduler
 }
 
+// GetWaitingCompaction implements pebble.DBForCompaction. The scheduler calls it before each Schedule.
+func (d backoffDB) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
+	waiting, compaction := d.DBForCompaction.GetWaitingCompaction()
+	d.scheduler.scored.Store(compaction.Score > 0)
+	return waiting, compaction
+}
+
 // Schedule implements pebble.DBForCompaction.
 func (d backoffDB) Schedule(grant pebble.CompactionGrantHandle) bool {
-	return d.DBForCompaction.Schedule(backoffGrant{CompactionGrantHandle: grant, scheduler: d.scheduler, waiting: true})
+	return d.DBForCompaction.Schedule(backoffGrant{CompactionGrantHandle: grant, scheduler: d.scheduler, pauseFirst: d.scheduler.scored.Load()})
 }
 
 type backoffGrant struct {
 	pebble.CompactionGrantHandle
-	scheduler *backoffScheduler
-	waiting   bool // the grant came through Schedule
+	scheduler  *backoffScheduler
+	pauseFirst bool // the slot stays taken during the pause
 }
 
 // Done frees the compaction's slot. Pebble holds no lock during this call.
 func (g backoffGrant) Done() {
 	failed := g.scheduler.failed.Swap(false)
-	if failed && g.waiting {
+	if failed && g.pauseFirst {
 		g.scheduler.pause()
 	}
 	g.CompactionGrantHandle.Done()
-	if failed && !g.waiting {
+	if failed && !g.pauseFirst {
 		g.scheduler.pause()
 	}
 }

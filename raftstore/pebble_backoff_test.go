@@ -68,6 +68,12 @@ func (f *failingCompactions) compact(ctx context.Context, key string) error {
 	return f.Compact(ctx, []byte(key), []byte(key+"z"), false)
 }
 
+func (f *failingCompactions) expectFailure(t *testing.T, key string) {
+	if err := f.compact(t.Context(), key); !errors.Is(err, errorfs.ErrInjected) {
+		t.Errorf("the compaction of %s returned %v, want the injected error", key, err)
+	}
+}
+
 // compactBriefly requests a compaction of a new table, and cancels it before a pause can end.
 func (f *failingCompactions) compactBriefly(t *testing.T, key string) {
 	f.addTable(t, key)
@@ -118,11 +124,7 @@ func TestManualCompactionCanBeCancelledInAPause(t *testing.T) {
 				for _, key := range keys {
 					f.addTable(t, key)
 					f.addTable(t, key)
-					failing.Go(func() {
-						if err := f.compact(t.Context(), key); !errors.Is(err, errorfs.ErrInjected) {
-							t.Errorf("the compaction of %s returned %v, want the injected error", key, err)
-						}
-					})
+					failing.Go(func() { f.expectFailure(t, key) })
 					synctest.Wait()
 				}
 				close(f.begin)
@@ -137,6 +139,32 @@ func TestManualCompactionCanBeCancelledInAPause(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Reclaim and Purge continue with the next range after a failure. Pebble does not retry these compactions.
+func TestFailedManualCompactionsDoNotPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ranges = 10
+		f := openFailingCompactions(t, 1+ranges, false)
+		defer f.Close()
+		f.addTable(t, "q")
+		f.addTable(t, "q")
+		start := time.Now()
+		var callers sync.WaitGroup
+		callers.Go(func() { f.expectFailure(t, "k") })
+		synctest.Wait()
+		callers.Go(func() {
+			for range ranges { // the first waits for the compaction of k
+				f.expectFailure(t, "q")
+			}
+		})
+		synctest.Wait()
+		close(f.begin)
+		callers.Wait()
+		if took := time.Since(start); took > 0 {
+			t.Errorf("%d failed manual compactions took %v, want no wait", ranges, took)
+		}
+	})
 }
 
 func TestCloseEndsThePauseBeforeARetry(t *testing.T) {
