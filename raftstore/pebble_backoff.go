@@ -27,7 +27,6 @@ const compactionRetryPause = 100 * time.Millisecond
 type backoffScheduler struct {
 	pebble.CompactionScheduler
 	failed    atomic.Bool // background work has failed since the last pause
-	scored    atomic.Bool // the waiting compaction was picked for its level's score
 	closing   <-chan struct{}
 	endPauses context.CancelFunc
 }
@@ -70,16 +69,10 @@ type backoffDB struct {
 	scheduler *backoffScheduler
 }
 
-// GetWaitingCompaction implements pebble.DBForCompaction. The scheduler calls it before each Schedule.
-func (d backoffDB) GetWaitingCompaction() (bool, pebble.WaitingCompaction) {
-	waiting, compaction := d.DBForCompaction.GetWaitingCompaction()
-	d.scheduler.scored.Store(compaction.Score > 0)
-	return waiting, compaction
-}
-
 // Schedule implements pebble.DBForCompaction.
 func (d backoffDB) Schedule(grant pebble.CompactionGrantHandle) bool {
-	return d.DBForCompaction.Schedule(backoffGrant{CompactionGrantHandle: grant, scheduler: d.scheduler, pauseFirst: d.scheduler.scored.Load()})
+	_, next := d.GetWaitingCompaction()
+	return d.DBForCompaction.Schedule(backoffGrant{CompactionGrantHandle: grant, scheduler: d.scheduler, pauseFirst: next.Score > 0})
 }
 
 type backoffGrant struct {
