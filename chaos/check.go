@@ -383,12 +383,12 @@ func (c *checker) steps(id string, l *taskHistory) {
 		case isUnsafeRetry(r):
 			c.report(RuleOnce, id, "ledger record %d/%d moves the task from %s to %s by %s", r.Shard, r.Seq, r.From, r.To, r.Verb)
 		case r.Epoch != 0 && (r.Epoch < epoch || r.Epoch == epoch && !logged(r) && !late(r, expiry) && (r.Epoch != stolen || r.Verb == "stolen")):
-			c.report(RuleEpoch, id, "ledger record %d/%d has epoch %d after %d", r.Shard, r.Seq, r.Epoch, epoch)
+			c.report(RuleEpoch, id, "ledger record %d/%d (%s from %s) has epoch %d after %d", r.Shard, r.Seq, r.Verb, r.From, r.Epoch, epoch)
 		}
 		if stolen = 0; r.Verb == "stolen" {
 			stolen = r.Epoch
 		}
-		if r.Verb == "expire" {
+		if isExpiry(r) {
 			expiry = r
 		}
 		state, ended = r.To, terminal(r.To)
@@ -400,6 +400,9 @@ func (c *checker) steps(id string, l *taskHistory) {
 		}
 	}
 }
+
+// isExpiry reports whether the cluster ended the lease. It records the end of a lease in doubt as a release without an actor.
+func isExpiry(r api.Record) bool { return r.Verb == "expire" || r.Verb == "release" && r.Actor == "" }
 
 // late reports whether r is the completion of an attempt whose lease had expired.
 func late(r, expiry api.Record) bool {
