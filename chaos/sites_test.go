@@ -30,6 +30,16 @@ func TestSites(t *testing.T) {
 	}
 }
 
+// A new hub usually rebalances its leaders while the first case submits its tasks.
+func TestBacklogCaseOnANewHub(t *testing.T) {
+	t.Parallel()
+	var out bytes.Buffer
+	cfg := RunConfig{Binary: binary(t), Seed: *seedFlag, Sites: 1, Faults: "backlog", Duration: time.Second, Out: &out}
+	if _, err := Run(t.Context(), cfg); err != nil {
+		t.Fatalf("%v\n%s", err, out.String())
+	}
+}
+
 func TestInvalidSiteSettings(t *testing.T) {
 	for want, cfg := range map[string]RunConfig{
 		`unknown case "kill"`: {Sites: 3, Faults: "thin,kill"},

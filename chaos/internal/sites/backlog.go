@@ -4,24 +4,62 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/quorate/quorate/chaos/internal/crossing"
 	"github.com/quorate/quorate/node/api"
 )
 
-// orderedBacklog drains a backlog of several batches in each direction. The copies must be queued in its order.
+// maxBacklogRounds limits the backlogs that [orderedBacklog] submits while the hub's leaders keep changing.
+const maxBacklogRounds = 5
+
+// orderedBacklog checks that the copies of a backlog are queued in its order. That order holds only while the hub's shards
+// keep their leaders, which the hub rebalances some seconds after a node has started. A round with a change of
+// leader is therefore repeated, whatever its order was. The other rules apply to every round.
 func orderedBacklog(t *trial) {
+	t.hub.stable.RLock()
+	defer t.hub.stable.RUnlock()
+	for round := 1; round <= maxBacklogRounds; round++ {
+		terms := hubTerms(t)
+		commands, uploads := drainBacklog(t)
+		if !maps.Equal(terms, hubTerms(t)) {
+			continue
+		}
+		t.do("compare the order", func(ctx context.Context) error {
+			return errors.Join(expectOrder(ctx, t.site.atSite, commands), expectOrder(ctx, t.site.atHub, uploads))
+		})
+		t.note = fmt.Sprintf("the oldest tasks were copied first, in round %d", round)
+		return
+	}
+	if t.err == nil {
+		t.err = fmt.Errorf("a leader of the hub changed in each of %d rounds", maxBacklogRounds)
+	}
+}
+
+// hubTerms returns the raft term of each of the hub's shards.
+func hubTerms(t *trial) map[uint32]uint64 {
+	terms := map[uint32]uint64{}
+	t.await("the hub reports its terms", func(ctx context.Context) error {
+		status, err := t.hub.admin.Cluster(ctx)
+		for _, s := range status.Shards {
+			terms[s.Shard] = s.Term
+		}
+		return err
+	})
+	return terms
+}
+
+// drainBacklog submits several batches in each direction while the link is down, and waits until they have ended.
+// It returns the keys of the tasks whose order is known, oldest first.
+func drainBacklog(t *trial) (commands, uploads []string) {
 	const (
 		tasks   = 20
 		spacing = 200 * time.Millisecond // more than one task can overtake another
 	)
 	s := t.site
-	t.hub.stable.RLock()
-	defer t.hub.stable.RUnlock()
 	s.link.Kill()
 	l := t.submit(s)
-	var commands, uploads []string
 	for i := range tasks {
 		effects := i % 2
 		commands = append(commands, t.add(l, down(1-effects, effects))...)
@@ -32,10 +70,7 @@ func orderedBacklog(t *trial) {
 	t.do("start the link", s.restartLink)
 	t.work(l)
 	t.finish(l)
-	t.do("compare the order", func(ctx context.Context) error {
-		return errors.Join(expectOrder(ctx, s.atSite, commands), expectOrder(ctx, s.atHub, uploads))
-	})
-	t.note = "the oldest tasks were copied first"
+	return commands, uploads
 }
 
 // expectOrder returns an error unless the copies with these keys have ascending IDs. Those of one shard start with the time.
