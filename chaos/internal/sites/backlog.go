@@ -11,8 +11,13 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// maxBacklogRounds limits the backlogs that [orderedBacklog] submits while the hub's leaders keep changing.
-const maxBacklogRounds = 5
+const (
+	// maxBacklogRounds limits the backlogs that [orderedBacklog] submits while the hub's leaders keep changing.
+	maxBacklogRounds = 5
+	// maxEarlyCommands allows for an outdated announcement of a queue, by which the hub merges the queues of its leaders.
+	// A site has one shard, so its uploads need no such allowance.
+	maxEarlyCommands = 1
+)
 
 // orderedBacklog checks that the copies of a backlog are queued in its order. That order holds only while the hub's shards
 // keep their leaders, which the hub rebalances some seconds after a node has started. A round with a change of
@@ -27,7 +32,7 @@ func orderedBacklog(t *trial) {
 			continue
 		}
 		t.do("compare the order", func(ctx context.Context) error {
-			return errors.Join(expectOrder(ctx, t.site.atSite, commands), expectOrder(ctx, t.site.atHub, uploads))
+			return errors.Join(expectOrder(ctx, t.site.atSite, commands, maxEarlyCommands), expectOrder(ctx, t.site.atHub, uploads, 0))
 		})
 		t.note = fmt.Sprintf("the oldest tasks were copied first, in round %d", round)
 		return
@@ -73,18 +78,27 @@ func drainBacklog(t *trial) (commands, uploads []string) {
 	return commands, uploads
 }
 
-// expectOrder returns an error unless the copies with these keys have ascending IDs. Those of one shard start with the time.
-func expectOrder(ctx context.Context, at *crossing.End, keys []string) error {
-	var last string
+// expectOrder returns an error if more than maxEarly copies were created before that of an earlier key.
+// The copies share a shard, whose IDs sort by time.
+func expectOrder(ctx context.Context, at *crossing.End, keys []string, maxEarly int) error {
+	var newest string
+	var early []string
 	for _, key := range keys {
 		page, err := at.Client.Tasks(ctx, api.TaskFilter{FleetID: at.Fleet, IdempotencyKey: key})
 		if err != nil {
 			return err
 		}
-		if len(page.Tasks) != 1 || page.Tasks[0].TaskID < last {
-			return fmt.Errorf("%s has %d copies in fleet %s, want one that was created after %s", key, len(page.Tasks), at.Fleet, last)
+		if len(page.Tasks) != 1 {
+			return fmt.Errorf("%s has %d copies in fleet %s, want one", key, len(page.Tasks), at.Fleet)
 		}
-		last = page.Tasks[0].TaskID
+		id := page.Tasks[0].TaskID
+		if id < newest {
+			early = append(early, key)
+		}
+		newest = max(newest, id)
+	}
+	if len(early) > maxEarly {
+		return fmt.Errorf("in fleet %s, the copies of %v have overtaken older ones; at most %d may", at.Fleet, early, maxEarly)
 	}
 	return nil
 }
