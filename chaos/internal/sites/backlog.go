@@ -15,7 +15,7 @@ const (
 	// maxBacklogRounds limits the backlogs that [orderedBacklog] submits while the hub's leaders keep changing.
 	maxBacklogRounds = 5
 	// maxEarlyCommands allows for an outdated announcement of a queue, by which the hub merges the queues of its leaders.
-	// A site has one shard, so its uploads need no such allowance.
+	// An origin with one shard, such as a site, needs no such allowance.
 	maxEarlyCommands = 1
 )
 
@@ -25,16 +25,22 @@ const (
 func orderedBacklog(t *trial) {
 	t.hub.stable.RLock()
 	defer t.hub.stable.RUnlock()
-	for round := 1; round <= maxBacklogRounds; round++ {
+	maxEarly := maxEarlyCommands
+	if t.hub.cfg.Shards == 1 {
+		maxEarly = 0
+	}
+	for round := 1; round <= maxBacklogRounds && t.err == nil; round++ {
 		terms := hubTerms(t)
 		commands, uploads := drainBacklog(t)
 		if !maps.Equal(terms, hubTerms(t)) {
 			continue
 		}
 		t.do("compare the order", func(ctx context.Context) error {
-			return errors.Join(expectOrder(ctx, t.site.atSite, commands, maxEarlyCommands), expectOrder(ctx, t.site.atHub, uploads, 0))
+			return errors.Join(expectOrder(ctx, t.site.atSite, commands, maxEarly), expectOrder(ctx, t.site.atHub, uploads, 0))
 		})
-		t.note = fmt.Sprintf("the oldest tasks were copied first, in round %d", round)
+		if t.err == nil {
+			t.note = fmt.Sprintf("the oldest tasks were copied first, in round %d", round)
+		}
 		return
 	}
 	if t.err == nil {
