@@ -28,6 +28,7 @@ var All = []Release{
 	{"b5ab321a", ledger.Format5},
 	{"7b2c5663", ledger.Format6},
 	{"fe046e8f", ledger.Format7},
+	{"356e1cfd", ledger.Format8},
 }
 
 // git runs a git command at the top of the repository. If the release's commit
