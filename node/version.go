@@ -9,15 +9,15 @@ import (
 
 // sourceVersion is the version under which this source is released. The Python and TypeScript packages
 // have the same one, and package/version.sh reads this line.
-const sourceVersion = "0.5.0"
+const sourceVersion = "0.6.0"
 
 const modulePath = "github.com/quorate/quorate"
 
 // version overrides the reported version if the linker sets it with -X.
 var version string
 
-// Version returns the version of this binary, such as v0.5.0. If Go recorded an untagged
-// commit, it follows as build metadata: v0.5.0+0123456789ab, with ".dirty" for uncommitted changes.
+// Version returns the version of this binary, such as v0.6.0. If Go recorded an untagged
+// commit, it follows as build metadata: v0.6.0+0123456789ab, with ".dirty" for uncommitted changes.
 // A program that embeds a node reports its own module version instead, if it has one.
 func Version() string { return buildVersion() }
 
