@@ -698,6 +698,9 @@ const Format7 = shard.Format7
 // Format8 is [shard.Format8].
 const Format8 = shard.Format8
 
+// Format9 is [shard.Format9].
+const Format9 = shard.Format9
+
 // FormatNow is [shard.FormatNow].
 const FormatNow = shard.FormatNow
 

@@ -43,7 +43,7 @@
 //
 // A replica stops if it does not know a command, or if it applies one differently from its peers. Every new command,
 // field, row and decision therefore belongs to a ledger format (ledger/shard/format.go). A released format never changes.
-// Format 7 is released, so a new command, field, verb or outcome belongs to Format8. TestReleasedFormatsAreFrozen
+// Format 8 is released, so a new command, field, verb or outcome belongs to Format9. TestReleasedFormatsAreFrozen
 // fails otherwise.
 //
 //  1. Define a struct in package task or control. To add a field to a released command, define a new kind.

@@ -18,8 +18,9 @@ const (
 	Format5   = 5       // undo steps and dead letters; a retry acts on the workflow
 	Format6   = 6       // a workflow outlasts an outage
 	Format7   = 7       // a wrong clock or a repeated request shortens no promised lease
-	Format8   = 8       // the format of version 0.5.0
-	FormatNow = Format8 // the newest format that this package supports
+	Format8   = 8       // a restore's doubt follows an effect's creator; a repeated retry request applies once
+	Format9   = 9       // the format of version 0.6.0
+	FormatNow = Format9 // the newest format that this package supports
 )
 
 // Format sets the ledger format for the shard's subsequent commands. It applies to task shards and
