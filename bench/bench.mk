@@ -29,11 +29,11 @@ bench-peers: build
 	@cd bench/peers && $(GO) build -mod=mod $(VCS) -o ../../bin/bench-peers .
 	@bin/bench-peers -workload '$(WORKLOAD)' -peers '$(PEERS)' -duration '$(DURATION)' $(if $(JSON),-json) $(if $(findstring sdk,$(WORKLOAD)),-rounds 5) $(ARGS)
 
-# Redraws the chart and the first table of docs/benchmarks.md from the output of bench/report.sh.
+# Redraws the chart and the first table of docs/understand/benchmarks.md from the output of bench/report.sh.
 # To publish a run, copy its files to bench/published and update the page's other figures.
 RESULTS ?= bench/published
 bench-chart:
-	$(GO) run $(VCS) ./bench/internal/chart docs/benchmarks.md '$(RESULTS)'/peers-*.jsonl
+	$(GO) run $(VCS) ./bench/internal/chart docs/understand/benchmarks.md '$(RESULTS)'/peers-*.jsonl
 
 # Checks that bench/peers compiles against this module, which takes about a minute
 # with a cold build cache. check-peers also runs its tests.

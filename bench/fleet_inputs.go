@@ -2,10 +2,12 @@ package bench
 
 import (
 	"bytes"
+	"cmp"
 	"embed"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strconv"
 	"sync"
@@ -39,7 +41,7 @@ func checkContent(content string) error {
 // proseAndCode alternates between passages of the manual and of source code, as a prompt does.
 func proseAndCode() []byte {
 	const passage = 2 << 10
-	prose, code := concatFiles(docs.Pages), concatFiles(sourceCode)
+	prose, code := concatFiles(docs.Pages, guidePages()), concatFiles(sourceCode, filesOf(sourceCode, "*"))
 	var text []byte
 	for at := 0; at+passage <= min(len(prose), len(code)); at += passage {
 		for _, c := range slices.Concat(prose[at:at+passage], code[at:at+passage]) {
@@ -58,10 +60,23 @@ func proseAndCode() []byte {
 	return text
 }
 
-func concatFiles(files embed.FS) (all []byte) {
-	entries, _ := fs.ReadDir(files, ".") // reading embedded files cannot fail
-	for _, e := range entries {
-		b, _ := files.ReadFile(e.Name())
+// guidePages returns the manual's pages without the reference, whose tables are not prose. They are sorted by name, so
+// that the inputs do not depend on the manual's folders.
+func guidePages() []string {
+	pages := slices.Concat(filesOf(docs.Pages, "*.md"), filesOf(docs.Pages, "*/*.md"))
+	pages = slices.DeleteFunc(pages, func(page string) bool { return path.Dir(page) == "reference" })
+	slices.SortFunc(pages, func(a, b string) int { return cmp.Compare(path.Base(a), path.Base(b)) })
+	return pages
+}
+
+func filesOf(files embed.FS, pattern string) []string {
+	names, _ := fs.Glob(files, pattern) // the patterns are constants
+	return names
+}
+
+func concatFiles(files embed.FS, names []string) (all []byte) {
+	for _, name := range names {
+		b, _ := files.ReadFile(name) // reading embedded files cannot fail
 		all = append(all, b...)
 	}
 	return all

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures the figures of docs/benchmarks.md on the current commit. Run it on an idle Linux machine.
+# Measures the figures of docs/understand/benchmarks.md on the current commit. Run it on an idle Linux machine.
 #
 #   bench/report.sh                    every measurement that this commit still lacks
 #   bench/report.sh peers-fleet idle   only these

@@ -153,7 +153,7 @@
 //
 // # Tests
 //
-// The simulation also runs package delivery, which has a rule for each promise of docs/guarantees.md. From 20 seeds on,
+// The simulation also runs package delivery, which has a rule for each promise of docs/understand/guarantees.md. From 20 seeds on,
 // "make sim-cluster" fails if a rule was never checked.
 //
 //	go test -tags integration ./node/internal/nodetest -run TestChaos -seed 7  # virtual time: this run without disk faults, and the simulation

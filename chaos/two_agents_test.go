@@ -28,7 +28,7 @@ import (
 // shellCode matches the shell scripts in a docs page.
 var shellCode = regexp.MustCompile("(?s)```sh\n(#!/bin/sh\n.*?)```")
 
-// TestTwoAgentsInShell runs the scripts of docs/agents.md unmodified. It kills and restarts a
+// TestTwoAgentsInShell runs the scripts of docs/develop/agents.md unmodified. It kills and restarts a
 // shard leader before each request, which must not change any response.
 func TestTwoAgentsInShell(t *testing.T) {
 	t.Parallel()
@@ -36,13 +36,13 @@ func TestTwoAgentsInShell(t *testing.T) {
 	if _, e := exec.LookPath("jq"); err != nil || e != nil {
 		t.Skip("the scripts need curl and jq") // optional locally; .ci/run installs jq
 	}
-	page, err := os.ReadFile("../docs/agents.md")
+	page, err := os.ReadFile("../docs/develop/agents.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	scripts := shellCode.FindAllStringSubmatch(string(page), -1)
 	if len(scripts) != 2 {
-		t.Fatalf("docs/agents.md has %d scripts", len(scripts))
+		t.Fatalf("docs/develop/agents.md has %d scripts", len(scripts))
 	}
 	c, err := proc.Start(t.Context(), proc.Config{Binary: binary(t), Dir: t.TempDir(), Shards: 1}) // more shards would slow down the ten restarts
 	if err != nil {

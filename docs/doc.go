@@ -3,7 +3,7 @@ package docs
 
 import "embed"
 
-// Pages holds the Markdown pages, by path. README.md lists them.
+// Pages holds the Markdown pages, by path. Each group of pages has a folder, and README.md lists them all.
 //
-//go:embed *.md reference/*.md
+//go:embed *.md start/*.md understand/*.md develop/*.md coding/*.md govern/*.md operate/*.md reference/*.md
 var Pages embed.FS

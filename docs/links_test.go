@@ -20,23 +20,25 @@ var (
 
 // A user may have only the binary, whose manual cannot show source.
 func TestUserPagesLinkToNoInternalSource(t *testing.T) {
-	for _, pattern := range []string{"*.md", "*/*.md", "../README.md", "../node/client/*/README.md", "../node/client/typescript/*/README.md"} {
-		names, err := filepath.Glob(pattern)
-		if err != nil || len(names) == 0 {
+	names := indexedPages(t)
+	for _, pattern := range []string{"examples/README.md", "../README.md", "../node/client/*/README.md", "../node/client/typescript/*/README.md"} {
+		matches, err := filepath.Glob(pattern)
+		if err != nil || len(matches) == 0 {
 			t.Fatalf("%s matches no page: %v", pattern, err)
 		}
-		for _, name := range names {
-			if slices.Contains(contributorPages, name) {
-				continue
-			}
-			page, err := os.ReadFile(name)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, link := range sourceLink.FindAll(page, -1) {
-				if !libraryLink.Match(link) {
-					t.Errorf("%s links to %s; state the rule in the page, the reference or --help", name, link[1:])
-				}
+		names = append(names, matches...)
+	}
+	for _, name := range names {
+		if slices.Contains(contributorPages, name) {
+			continue
+		}
+		page, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, link := range sourceLink.FindAll(page, -1) {
+			if !libraryLink.Match(link) {
+				t.Errorf("%s links to %s; state the rule in the page, the reference or --help", name, link[1:])
 			}
 		}
 	}

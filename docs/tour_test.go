@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// tourSteps returns the commands of layers.md. The page has the syntax of a tutorial, without its heading.
+// tourSteps returns the commands of start/layers.md. The page has the syntax of a tutorial, without its heading.
 func tourSteps(t *testing.T) []step {
-	page, err := Pages.ReadFile("layers.md")
+	page, err := Pages.ReadFile("start/layers.md")
 	must(t, err)
 	steps, err := parse(string(page))
 	must(t, err)

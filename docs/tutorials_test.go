@@ -83,10 +83,8 @@ var tutorialNames = map[string]string{
 
 // tutorials returns the steps of every tutorial in the manual, by name.
 func tutorials(t *testing.T) map[string][]step {
-	pages, err := filepath.Glob("*.md")
-	must(t, err)
 	found := map[string][]step{}
-	for _, page := range pages {
+	for _, page := range indexedPages(t) {
 		text, err := Pages.ReadFile(page)
 		must(t, err)
 		for title, body := range split(string(text)) {

@@ -135,7 +135,7 @@ type Config struct {
 	Shards int
 	// NetworkProfile is NetworkLAN, the default, or NetworkWAN. The WAN profile suits slow, distant or
 	// metered links: it lengthens the timeouts between nodes and reduces idle traffic, but replaces a silent
-	// leader later. Use the same value on all nodes; see docs/networks.md.
+	// leader later. Use the same value on all nodes; see docs/operate/networks.md.
 	NetworkProfile string
 	// HeartbeatInterval and ElectionTimeout override the profile's raft timing: 300 ms and 1 s for a LAN, 3 s
 	// and 10 s for a WAN. Both are multiples of 100 ms. The timeout is 1 s to 1 min, and at least three
@@ -162,7 +162,7 @@ type Config struct {
 	// DiskPolicy is what the node does as it nears DiskBudgetBytes or DiskReserveBytes. The default, DiskRefuse,
 	// rejects new tasks. DiskPrune deletes the oldest finished tasks and audit records, whatever their retention.
 	// Tasks are pruned only if a majority of the nodes has this policy and needs the space. Under either policy, completed
-	// tasks lose their inputs and steps if unfinished ones run out of space. See docs/disk.md.
+	// tasks lose their inputs and steps if unfinished ones run out of space. See docs/operate/disk.md.
 	DiskPolicy string
 	// SelfRescue lets a node without peers continue after damage to its files. Open keeps the intact data and
 	// reports the rest in DataDir/repair/rescues. A running node asks to be reopened; see [NeedsRepair].
@@ -227,7 +227,7 @@ type Config struct {
 	Logger *slog.Logger
 	// Now is the wall clock for record timestamps, delays and deadlines, unless a majority of peers' clocks
 	// disagree with it. It may be off by any amount and may jump; a node without peers follows a jump after
-	// 30 seconds, but never goes back; see docs/clocks.md. Leases and other durations use the system's monotonic clock. However, if Now is not
+	// 30 seconds, but never goes back; see docs/understand/clocks.md. Leases and other durations use the system's monotonic clock. However, if Now is not
 	// advancing when the node opens, as with a manual test clock, it measures durations too. Default
 	// time.Now.
 	Now func() time.Time

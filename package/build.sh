@@ -20,9 +20,11 @@ install -D -m 644 -t "$shared/lib/systemd/system" package/quorate.service packag
 install -D -m 644 -t "$shared/etc/quorate" package/quorate.yaml package/link.yaml
 install -m 644 package/debian/copyright "$doc/copyright"
 install -m 644 package/debian/overrides "$shared/usr/share/lintian/overrides/quorate"
-install -m 644 docs/*.md docs/*.svg docs/*.png docs/alerts.yaml docs/dashboard.json "$doc"
-install -D -m 644 -t "$doc/reference" docs/reference/*.md
-install -D -m 644 -t "$doc/examples" docs/examples/README.md
+install -m 644 docs/README.md docs/*.svg docs/*.png docs/alerts.yaml docs/dashboard.json "$doc"
+# The manual's index is the only list of its pages.
+for page in $(sed -n 's/^- \[[^]]*\](\([^)]*\)): .*/\1/p' docs/README.md) understand/benchmarks.svg examples/README.md; do
+  install -D -m 644 "docs/$page" "$doc/$page"
+done
 "$quorate" manual "$shared/usr/share/man/man1"
 gzip -9n "$shared"/usr/share/man/man1/*
 for shell in bash:bash-completion/completions/quorate zsh:zsh/vendor-completions/_quorate fish:fish/vendor_completions.d/quorate.fish; do

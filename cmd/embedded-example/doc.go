@@ -3,5 +3,5 @@
 //
 //	go run ./cmd/embedded-example
 //
-// docs/tutorial-embedding.md builds a program that keeps its data and serves the API.
+// docs/operate/tutorial-embedding.md builds a program that keeps its data and serves the API.
 package main

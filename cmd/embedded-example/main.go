@@ -22,7 +22,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	log.Print("Stopped the node and deleted its data. To build your own program, see docs/tutorial-embedding.md.")
+	log.Print("Stopped the node and deleted its data. To build your own program, see docs/operate/tutorial-embedding.md.")
 }
 
 func run(ctx context.Context) error {

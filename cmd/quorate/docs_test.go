@@ -52,16 +52,19 @@ func TestCommandsInDocs(t *testing.T) {
 	if testing.Short() {
 		t.Skip("parses hundreds of command lines")
 	}
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	reference, err := filepath.Glob("../../docs/reference/*.md")
+	// The tests of package docs check that Pages has exactly the pages of the index.
+	pages := []string{"../../README.md"}
+	err := fs.WalkDir(docs.Pages, ".", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			pages = append(pages, "../../docs/"+path)
+		}
+		return err
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	parsed, g := 0, newDocsGrammar(t)
-	for _, path := range slices.Concat(pages, reference, []string{"../../README.md"}) {
+	for _, path := range pages {
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

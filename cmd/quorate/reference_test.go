@@ -12,7 +12,7 @@ import (
 
 const configurationIntroduction = "# Node configuration\n\n" +
 	"These are the flags of `quorate start`. A flag overrides its environment variable, which overrides the " +
-	"[configuration file](../api.md#configuration-file). The file's keys are the flags' names. " +
+	"[configuration file](../develop/api.md#configuration-file). The file's keys are the flags' names. " +
 	"[Memory](memory.md) describes the memory budget and the presets.\n"
 
 func TestReferenceConfiguration(t *testing.T) {

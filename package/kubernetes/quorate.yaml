@@ -1,5 +1,5 @@
 # A three-node Quorate cluster. Set the image and create the Secret "quorate" first;
-# see docs/kubernetes.md.
+# see docs/operate/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -94,8 +94,8 @@ func TestPublishedSummaryIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]string{"benchmarks.md": markdownTable(rows), "benchmarks.svg": svgChart(rows)} {
-		if !strings.Contains(readFile(t, "../../../docs/"+name), want) {
-			t.Errorf("docs/%s differs from bench/published; run make bench-chart", name)
+		if !strings.Contains(readFile(t, "../../../docs/understand/"+name), want) {
+			t.Errorf("docs/understand/%s differs from bench/published; run make bench-chart", name)
 		}
 	}
 }

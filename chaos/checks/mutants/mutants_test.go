@@ -33,9 +33,9 @@ func TestPatchesApplyTogether(t *testing.T) {
 	if _, err := plant(t.Context(), root, t.TempDir(), append(mutants, mutants...)); err == nil {
 		t.Error("overlapping patches were accepted")
 	}
-	page, _ := os.ReadFile(filepath.Join(root, "docs/chaos.md"))
+	page, _ := os.ReadFile(filepath.Join(root, "docs/understand/chaos.md"))
 	if want := fmt.Sprintf(" %d small faults", len(mutants)); !strings.Contains(string(page), want) {
-		t.Errorf("docs/chaos.md does not say %q", want)
+		t.Errorf("docs/understand/chaos.md does not say %q", want)
 	}
 }
 

@@ -13,10 +13,10 @@ import (
 // tryIt matches a go test command in the docs.
 var tryIt = regexp.MustCompile("`go test \\./([a-z/]+) -run (Test[A-Za-z]+)`")
 
-// TestLayersHavePagesAndTests checks that docs/layers.md lists an existing page and test
+// TestLayersHavePagesAndTests checks that docs/start/layers.md lists an existing page and test
 // for each layer.
 func TestLayersHavePagesAndTests(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "layers.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "start", "layers.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestLayersHavePagesAndTests(t *testing.T) {
 		}
 		found := tryIt.FindStringSubmatch(row)
 		if found == nil || !strings.Contains(row, ".md") {
-			t.Errorf("docs/layers.md lists no page and test for layer %d %s: %q", l.Layer, l.Name, row)
+			t.Errorf("docs/start/layers.md lists no page and test for layer %d %s: %q", l.Layer, l.Name, row)
 			continue
 		}
 		files, err := filepath.Glob(filepath.Join(root, filepath.FromSlash(found[1]), "*_test.go"))

@@ -24,10 +24,11 @@ const manualIndex = "docs/README.md"
 const designPage = "docs/design.md"
 
 var (
-	guidePage     = regexp.MustCompile(`^docs/[a-z0-9-]+\.md$`)
+	guidePage     = regexp.MustCompile(`^docs/((start|understand|develop|coding|govern|operate)/)?[a-z0-9-]+\.md$`)
+	indexEntry    = regexp.MustCompile(`(?m)^- \[[^\]]+\]\(([^)]+)\): `)
 	generatedPage = regexp.MustCompile(`(?m)^<!-- .*DO NOT EDIT.* -->$`)
 	// historyPage matches the pages that may name a release or a format.
-	historyPage = regexp.MustCompile(`^docs/(upgrades|benchmarks|contributing|reference/upgrade-.*)\.md$`)
+	historyPage = regexp.MustCompile(`^docs/(operate/upgrades|understand/benchmarks|contributing|reference/upgrade-.*)\.md$`)
 )
 
 // writtenPages returns the Markdown files that are not generated, by path from the root.
@@ -55,6 +56,25 @@ func writtenPages(t *testing.T) map[string]string {
 		t.Fatal(err)
 	}
 	return pages
+}
+
+// A pattern that missed a folder would let the tests of the guide pass without checking its pages.
+func TestGuidePageMatchesTheIndex(t *testing.T) {
+	index, err := os.ReadFile(filepath.Join(root, manualIndex))
+	if err != nil {
+		t.Fatal(err)
+	}
+	guide, reference, found := strings.Cut(string(index), "\n## Reference\n")
+	if !found {
+		t.Fatalf("%s has no group Reference", manualIndex)
+	}
+	for group, want := range map[string]bool{guide: true, reference: false} {
+		for _, entry := range indexEntry.FindAllStringSubmatch(group, -1) {
+			if got := guidePage.MatchString("docs/" + entry[1]); got != want {
+				t.Errorf("guidePage matches docs/%s: %t, want %t", entry[1], got, want)
+			}
+		}
+	}
 }
 
 func TestGuidePagesAreShort(t *testing.T) {
@@ -94,14 +114,14 @@ func TestManualStatesThePresent(t *testing.T) {
 			continue
 		}
 		if found := history.FindString(text); found != "" {
-			t.Errorf("%s names %q; move the fact to docs/upgrades.md", name, found)
+			t.Errorf("%s names %q; move the fact to docs/operate/upgrades.md", name, found)
 		}
 	}
 }
 
 var (
-	manualReference = regexp.MustCompile(`\b(docs/(?:reference/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
-	sourceFile      = regexp.MustCompile(`\.(go|py|ts|js|html|json|yaml|txt|sh|service)$`)
+	manualReference = regexp.MustCompile(`\b(docs/(?:[a-z]+/)?[a-z0-9-]+\.md)(?:#([\w-]+))?`)
+	sourceFile      = regexp.MustCompile(`(\.(go|py|ts|js|html|json|yaml|txt|sh|service|mk)|Makefile)$`)
 )
 
 // TestSourceNamesExistingSections checks each reference to the manual in strings, comments and

@@ -48,7 +48,7 @@ func TestExamplesSetTheOutageWait(t *testing.T) {
 	}
 	for name, text := range texts {
 		for _, app := range appsWithoutOutageWait(text) {
-			t.Errorf("%s: %q has no outage wait; set it on the app, as docs/retries.md does", name, app)
+			t.Errorf("%s: %q has no outage wait; set it on the app, as docs/develop/retries.md does", name, app)
 		}
 	}
 }

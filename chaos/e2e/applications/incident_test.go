@@ -156,7 +156,7 @@ func (c cluster) placeOrders(t *testing.T) {
 	}
 }
 
-// TestIncident follows docs/incidents.md.
+// TestIncident follows docs/operate/incidents.md.
 func TestIncident(t *testing.T) {
 	nodes, err := proc.Start(t.Context(), proc.Config{Binary: currentBinary(t), Shards: 4, Args: []string{"--auto-approve", "pay:*"}})
 	must(t, err)

@@ -118,7 +118,7 @@ func TestNginxTLS(t *testing.T) {
 func TestNginxExample(t *testing.T) {
 	need(t, "nginx", "openssl")
 	c := start(t, proc.Config{Secure: true})
-	page, err := os.ReadFile("../../../docs/reverse-proxy.md")
+	page, err := os.ReadFile("../../../docs/operate/reverse-proxy.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@
 // In ".ci/run kubernetes", a real kube-apiserver 1.34 validates the manifest with strict field validation
 // and the restricted standard. A test program replaces the kubelet: it runs the binary in network
 // namespaces with the manifest's arguments, variables, user, mounts and probes, changing IP addresses and
-// late name resolution. It covers each procedure in docs/kubernetes.md, a rolling restart and a restart of
+// late name resolution. It covers each procedure in docs/operate/kubernetes.md, a rolling restart and a restart of
 // all pods.
 //
 // No real kubelet, container runtime, cluster DNS or storage driver took part. The image was not run, and

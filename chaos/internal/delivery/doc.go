@@ -1,4 +1,4 @@
-// Package delivery is a workload that checks the promises of docs/guarantees.md. A test maps each sentence of that page
+// Package delivery is a workload that checks the promises of docs/understand/guarantees.md. A test maps each sentence of that page
 // to its rules, so a new promise needs a new rule.
 //
 // Each job is one task with a plan: its delivery level, the way in which its first attempt ends, and its hooks and

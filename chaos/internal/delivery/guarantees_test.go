@@ -12,7 +12,7 @@ import (
 	"github.com/quorate/quorate/chaos/internal/tally"
 )
 
-const guaranteesPage = "../../../docs/guarantees.md"
+const guaranteesPage = "../../../docs/understand/guarantees.md"
 
 // noPromise marks a sentence that gives advice, refers to another page, or states what may be lost.
 const noPromise = ""

@@ -5,7 +5,7 @@
 //
 // Before a release, update the time zone data on Debian: "go generate ./node/internal/work/schedule/cron".
 //
-//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/upgrades.md.
+//  1. Add its commit and format to chaos/internal/releases and to the table of releases in docs/operate/upgrades.md.
 //  2. In a checkout of that commit, update the golden lists, and copy them back:
 //     "go test -tags integration,e2e ./chaos/released ./cmd/quorate ./cmd/quorate/internal/manual ./node ./ledger
 //     -run 'Released|BodiesKeep' -golden". This also writes the description that freezes the release's ledger format,

@@ -368,7 +368,7 @@ class Worker:
         """Offer the task under way, and wait for the answer. True: another agent has the
         task, and what the handler returns is dropped. False: go on with it.
 
-        context says what the next holder has to know, as docs/handoffs.md describes it.
+        context says what the next holder has to know, as docs/develop/handoffs.md describes it.
         receiver is to_agent=, to_person= or to_capability=; without one, the best agent
         that takes handoffs."""
         offer = dict(receiver, task_id=task["task_id"], agent_id=self.agent_id, epoch=task["epoch"], context=context)

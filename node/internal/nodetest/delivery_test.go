@@ -10,7 +10,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 )
 
-// startDelivery starts the workload that checks the sentences of docs/guarantees.md.
+// startDelivery starts the workload that checks the sentences of docs/understand/guarantees.md.
 func (s *simulation) startDelivery(seed uint64) (stop func()) {
 	connect := func(person, role string) *http.Client {
 		if s.c.AdminToken == "" {

@@ -13,9 +13,12 @@ type section struct {
 	heading, anchor, body string
 }
 
+// folders are the places of the manual's pages. A page's name is unique, so a topic needs no folder.
+var folders = []string{"", "start/", "understand/", "develop/", "coding/", "govern/", "operate/", "reference/"}
+
 // source returns the Markdown of a page of the guide or the reference, or "" if there is none.
 func source(pages fs.FS, name string) string {
-	for _, dir := range []string{"", "reference/"} {
+	for _, dir := range folders {
 		if page, err := fs.ReadFile(pages, dir+name+".md"); err == nil {
 			return string(page)
 		}
@@ -75,9 +78,12 @@ func anchorOf(heading string) string {
 }
 
 // lookup returns the Markdown of PAGE, or of PAGE/ANCHOR with its subsections, or "". It also accepts
-// the target of a Markdown link.
+// the target of a Markdown link, with or without the page's folder.
 func lookup(pages fs.FS, topic string) string {
-	topic = strings.TrimPrefix(strings.TrimPrefix(topic, "docs/"), "reference/")
+	topic = strings.TrimPrefix(topic, "docs/")
+	for _, dir := range folders {
+		topic = strings.TrimPrefix(topic, dir)
+	}
 	name, anchor, _ := strings.Cut(strings.Replace(topic, "#", "/", 1), "/")
 	name = strings.TrimSuffix(name, ".md")
 	if successor, moved := movedSections[name+"/"+anchor]; moved {

@@ -38,6 +38,18 @@ func TestReleasedTopicsResolve(t *testing.T) {
 	}
 }
 
+// Released errors and comments print a page's path without the folder of its group.
+func TestPagePathsResolve(t *testing.T) {
+	for _, e := range entries(docs.Pages) {
+		want := source(docs.Pages, e.name)
+		for _, typed := range []string{e.path, "docs/" + e.path, "docs/" + e.name + ".md"} {
+			if got := lookup(docs.Pages, typed); got == "" || got != want {
+				t.Errorf("quorate help %s does not show the page %s", typed, e.name)
+			}
+		}
+	}
+}
+
 func TestIndexListsEveryPageOnce(t *testing.T) {
 	listed := []string{"README.md"}
 	for _, e := range entries(docs.Pages) {

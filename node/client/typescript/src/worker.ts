@@ -54,7 +54,7 @@ export interface Task {
   /** Reports progress: any JSON up to 4 KiB, a larger report is dropped and logged; the newest counts. */
   progress(value: unknown): void;
   /** Offers the task, and waits for the answer. True: another agent has it, and what the handler returns is dropped. False: go on with it.
-   * `context` says what the next holder has to know, as docs/handoffs.md describes it. Without a receiver the best agent that takes handoffs is asked. */
+   * `context` says what the next holder has to know, as docs/develop/handoffs.md describes it. Without a receiver the best agent that takes handoffs is asked. */
   handOver(context: unknown, receiver?: { agent?: string; person?: string; capability?: string }): Promise<boolean>;
 }
 

@@ -22,7 +22,7 @@ import (
 const repositoryRoot = "../../../../"
 
 const alertsIntroduction = "# Alert rules\n\n" +
-	"These are the Prometheus rules of [alerts.yaml](../alerts.yaml); [the guide](../alerts.md) shows how to install them. " +
+	"These are the Prometheus rules of [alerts.yaml](../alerts.yaml); [the guide](../operate/alerts.md) shows how to install them. " +
 	"The severity `page` means that work is blocked or a side effect needs attention. A `ticket` can wait until the next working day.\n"
 
 func TestReferenceAlertRules(t *testing.T) {
@@ -55,16 +55,16 @@ func TestReferenceAlertRules(t *testing.T) {
 }
 
 const metricsIntroduction = "# Metrics\n\n" +
-	"Every node serves these [Prometheus metrics](../alerts.md), and the standard `go_*` and `process_*` metrics, at `/metrics`. " +
-	"A metric's name includes its [layer](../layers.md); its labels are in braces. " +
+	"Every node serves these [Prometheus metrics](../operate/alerts.md), and the standard `go_*` and `process_*` metrics, at `/metrics`. " +
+	"A metric's name includes its [layer](../start/layers.md); its labels are in braces. " +
 	"Names that end in `_total` are counters, and the others are gauges unless marked as histograms.\n\n" +
 	"- If a metric covers only the shards that a node leads, sum it over the nodes, or take the maximum of an age.\n" +
-	"- `fleet` is the name of a [declared fleet](../fleets.md), for up to 100 fleets. " +
+	"- `fleet` is the name of a [declared fleet](../govern/fleets.md), for up to 100 fleets. " +
 	"All other fleets, and callers without one, have the value `*`. Sum these metrics over the nodes too.\n" +
 	"- The `doctor` metrics also name undeclared fleets. They omit `fleet` for the whole cluster, and beyond 100 fleets.\n" +
 	"- `quota` is `waiting_tasks`, `waiting_bytes`, `submit_rate`, `step_bytes` or `stored_bytes`. " +
-	"[Stored bytes](../quotas.md) include finished tasks.\n" +
-	"- Beyond 500 label combinations, or 50 for one credential, the labels of the proxy's metrics are `*`. [Costs](../costs.md) has the exact totals.\n" +
+	"[Stored bytes](../govern/quotas.md) include finished tasks.\n" +
+	"- Beyond 500 label combinations, or 50 for one credential, the labels of the proxy's metrics are `*`. [Costs](../govern/costs.md) has the exact totals.\n" +
 	"- Denied requests are counted on every protocol, and for each task in a batch.\n"
 
 var metricName = regexp.MustCompile(`^quorate_(l\d|sched|build)_\w*[a-z]$`)

@@ -26,7 +26,7 @@ func decodeDocExample(t *testing.T, page string, into any) {
 	}
 }
 
-// A result must pass the task's own gate, taken from docs/quality.md, and the cluster's gates for
+// A result must pass the task's own gate, taken from docs/govern/quality.md, and the cluster's gates for
 // its fleet and capability.
 func TestGates(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
@@ -38,7 +38,7 @@ func TestGates(t *testing.T) {
 			t.Fatal(err)
 		}
 		var spec api.TaskSpec
-		decodeDocExample(t, "quality.md", &spec)
+		decodeDocExample(t, "govern/quality.md", &spec)
 		spec.RetryPolicy = &api.RetryPolicy{InitialDelaySeconds: 0.001, MaxDelaySeconds: 0.001}
 		id := n.MustSubmit(spec)
 

@@ -140,7 +140,7 @@ The tables list every kind of stored row, and how each operation treats it. A da
 | Retention | When the row is deleted without a request. "Newest" means that old rows make room for new ones. |
 | Quota | "Stored bytes" count towards the fleet's ` + "`max_stored_bytes`" + `. For an own limit, see [Limits](limits.md). |
 | Backup | A backup has every row. A restored cluster replaces those marked "reset". |
-| Rescue | How a [rescue](../troubleshooting.md#rescue-a-single-node) reports or repairs a lost row. A "warning" names only the damaged files. |
+| Rescue | How a [rescue](../operate/troubleshooting.md#rescue-a-single-node) reports or repairs a lost row. A "warning" names only the damaged files. |
 `
 
 func TestReferenceOfStoredKinds(t *testing.T) {

@@ -11,12 +11,12 @@ import (
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
-// The example in docs/blueprints.md is a valid blueprint. Only agents that declare it get tasks
+// The example in docs/govern/blueprints.md is a valid blueprint. Only agents that declare it get tasks
 // that require it, and their results are listed with it.
 func TestBlueprints(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
 		n, ctx := c.Nodes[0], t.Context()
-		page, err := os.ReadFile("../../../../docs/blueprints.md")
+		page, err := os.ReadFile("../../../../docs/govern/blueprints.md")
 		if err != nil {
 			t.Fatal(err)
 		}

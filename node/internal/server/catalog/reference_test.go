@@ -17,30 +17,30 @@ import (
 
 const kindsIntroduction = `# Kinds of apply and export
 
-These are the kinds of object in [configuration files](../apply.md), in the order in which they are written. Their fields are those of the [HTTP API](../api.md). Status fields are ignored, and are not listed here.
+These are the kinds of object in [configuration files](../govern/apply.md), in the order in which they are written. Their fields are those of the [HTTP API](../develop/api.md). Status fields are ignored, and are not listed here.
 `
 
 // kindSummaries links each kind to its guide, and states the rules that its declaration does not show.
 var kindSummaries = map[string]string{
-	"autonomy":       "A fleet's [trust requirement](../trust.md).",
-	"binding":        "The [rule packs](../compliance.md) of a fleet, each as `ID@version`. `packs: []` unbinds the fleet.",
-	"budget":         "A [budget](../budgets.md).",
-	"certification":  "The [certificates](../certification.md) that a fleet requires. Requirements that expire are not managed.",
-	"credential":     "A [credential](../credentials.md) for outbound calls.",
-	"fleet":          "A declared [fleet](../fleets.md).",
-	"fleet_settings": "The settings for all [fleets](../fleets.md).",
-	"gate":           "A [quality gate](../quality.md).",
-	"growth":         "The limit on [adding shards](../scaling.md#growth-add-shards). It is exported once it has been set.",
-	"limit":          "A [concurrency or rate limit](../rate-limits.md).",
-	"pack": "A [rule pack](../compliance.md). Its name is the `ID@version` in its text, and versions are immutable. " +
+	"autonomy":       "A fleet's [trust requirement](../govern/trust.md).",
+	"binding":        "The [rule packs](../govern/compliance.md) of a fleet, each as `ID@version`. `packs: []` unbinds the fleet.",
+	"budget":         "A [budget](../govern/budgets.md).",
+	"certification":  "The [certificates](../govern/certification.md) that a fleet requires. Requirements that expire are not managed.",
+	"credential":     "A [credential](../govern/credentials.md) for outbound calls.",
+	"fleet":          "A declared [fleet](../govern/fleets.md).",
+	"fleet_settings": "The settings for all [fleets](../govern/fleets.md).",
+	"gate":           "A [quality gate](../govern/quality.md).",
+	"growth":         "The limit on [adding shards](../operate/scaling.md#growth-add-shards). It is exported once it has been set.",
+	"limit":          "A [concurrency or rate limit](../develop/rate-limits.md).",
+	"pack": "A [rule pack](../govern/compliance.md). Its name is the `ID@version` in its text, and versions are immutable. " +
 		"Give one of `text`, `text_file` and `builtin`, such as `soc2-basics@1.1.0`, or `soc2-basics` for the latest version.",
-	"record_retention": "The retention of a fleet's [audit records](../audit.md).",
-	"replication":      "The [replication factor](../scaling.md#replication-factor). It is exported once it has been set.",
-	"reservation_rule": "A fleet's rules for [reservations](../reservations.md).",
-	"retention":        "The [retention](../disk.md) of a fleet's finished tasks and idempotency keys.",
-	"schedule":         "A [schedule](../schedules.md). An omitted `paused` keeps the stored value.",
-	"webhook":          "A [webhook](../webhooks.md).",
-	"webhook_host":     "An entry of the webhooks' [host allowlist](../webhooks.md#host-allowlist).",
+	"record_retention": "The retention of a fleet's [audit records](../govern/audit.md).",
+	"replication":      "The [replication factor](../operate/scaling.md#replication-factor). It is exported once it has been set.",
+	"reservation_rule": "A fleet's rules for [reservations](../develop/reservations.md).",
+	"retention":        "The [retention](../operate/disk.md) of a fleet's finished tasks and idempotency keys.",
+	"schedule":         "A [schedule](../develop/schedules.md). An omitted `paused` keeps the stored value.",
+	"webhook":          "A [webhook](../develop/webhooks.md).",
+	"webhook_host":     "An entry of the webhooks' [host allowlist](../develop/webhooks.md#host-allowlist).",
 }
 
 func TestReferenceApplyKinds(t *testing.T) {

@@ -163,7 +163,7 @@ func startBalancer(t *testing.T, nodes *proc.Cluster, cfg client.Config, armed *
 	return balancer.URL, victim
 }
 
-// An operator follows docs/incidents.md in the console. Another fleet has the same keys, capabilities and errors.
+// An operator follows docs/operate/incidents.md in the console. Another fleet has the same keys, capabilities and errors.
 func TestIncidentInABrowser(t *testing.T) {
 	t.Parallel()
 	b := startBrowser(t)

@@ -193,7 +193,7 @@ class Concurrency(scripted.Case):
 
 class Patterns(scripted.Case):
     def test_the_example_of_the_guide(self):
-        page = (Path(__file__).parents[5] / "docs/frameworks.md").read_text()
+        page = (Path(__file__).parents[5] / "docs/develop/frameworks.md").read_text()
         example = {"__name__": __name__}
         exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1], example)
         call = {"id": "c", "type": "function", "function": {"name": "ask_manager", "arguments": '{"question": "Refund?"}'}}

@@ -158,7 +158,7 @@ class Applications(checkout.Case):
         self.assertEqual((ended.is_set(), visited), (True, []))
 
     def test_the_example_of_the_guide(self):
-        page = (Path(__file__).parents[5] / "docs/langgraph.md").read_text()
+        page = (Path(__file__).parents[5] / "docs/develop/langgraph.md").read_text()
         example = {"__name__": __name__}
         exec(re.search(r"```python\n(.*?)```", page, re.DOTALL)[1], example)
         run = testing.run(example["app"], example["order"], "tea", answers={"ok": "yes"}, results={"pay": "receipt"})

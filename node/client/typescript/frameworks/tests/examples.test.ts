@@ -1,4 +1,4 @@
-// The examples of docs/frameworks.md and docs/langgraph.md, with the real providers, through SIGKILL.
+// The examples of docs/develop/frameworks.md and docs/develop/langgraph.md, with the real providers, through SIGKILL.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { App } from "quorate";
@@ -7,7 +7,7 @@ import { eventually, example, follow, stepNames, suspendedOn, unique } from "./h
 import { mock } from "./mock.ts";
 
 test("the manual shows exactly the examples", () => {
-  const page = ["frameworks", "langgraph"].map((name) => readFileSync(`../../../../docs/${name}.md`, "utf8")).join("");
+  const page = ["frameworks", "langgraph"].map((name) => readFileSync(`../../../../docs/develop/${name}.md`, "utf8")).join("");
   const shown = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map((match) => match[1]);
   expect(shown.sort()).toEqual(readdirSync("examples").map((name) => readFileSync(`examples/${name}`, "utf8")).sort());
 });

@@ -188,7 +188,7 @@
     }
     return last ? undefined : btoa(String.fromCharCode(...hash));
   };
-  // A record holds a caller's reason as a salted digest (docs/erasure.md#reasons). The ledger may put text before and after it.
+  // A record holds a caller's reason as a salted digest (docs/govern/erasure.md#reasons). The ledger may put text before and after it.
   const contains = async (record, s, salt) => {
     const has = part => hexOf(record).includes(hexOf(textOf(part)));
     const [note, digest] = new TextDecoder().decode(record).match(/\[note \d+ ([0-9a-f]{64})\]/) ?? [];
