@@ -46,11 +46,11 @@ packages_of() {
   done | except . | sort -u
 }
 
-# changed_packages prints the changed packages. A package below node/internal/SERVICE or cmd/quorate/internal/SERVICE
-# has its slow tests in that folder, or in its clustertest or e2etest, so the function prints those too.
-changed_packages() {
+# with_slow_tests reads packages, and prints them with the packages of their slow tests. A package below
+# node/internal/SERVICE or cmd/quorate/internal/SERVICE has those in that folder, or in its clustertest or e2etest.
+with_slow_tests() {
   local package service
-  for package in $(changed_files | packages_of); do
+  while read -r package; do
     printf '%s\n' "$package" "$package/clustertest"
     if [[ $package =~ ^\./(node|cmd/quorate)/internal/[^/]+ ]]; then
       service=${BASH_REMATCH[0]}
@@ -59,6 +59,25 @@ changed_packages() {
   done | sort -u | while read -r package; do
     [ ! -d "$package" ] || echo "$package"
   done
+}
+
+changed_packages() { changed_files | packages_of | with_slow_tests; }
+
+# changed_lines prints each changed file after its number of added and deleted lines. A binary file has none.
+changed_lines() {
+  local file
+  git -c core.quotePath=false diff --numstat --no-renames "$(base_commit)" | awk -F '\t' '{ print $1 + $2, $3 }'
+  git -c core.quotePath=false ls-files --others --exclude-standard | while read -r file; do
+    [ ! -f "$file" ] || echo "$(wc -l <"$file") $file"
+  done
+}
+
+# packages_by_changed_lines prints the same packages as changed_packages, but those with the most changed lines first.
+packages_by_changed_lines() {
+  local lines file
+  changed_lines | while read -r lines file; do
+    packages_of <<<"$file" | with_slow_tests | sed "s/^/$lines /"
+  done | awk '{ sum[$2] += $1 } END { for (name in sum) print sum[name], name }' | sort -k 1,1nr -k 2 | cut -d ' ' -f 2
 }
 
 # ---- Filters for lists of packages. In a pattern, * also matches a slash.
@@ -78,14 +97,16 @@ filter() {
   done
 }
 
-# at_most COUNT copies a list unless it is longer, which bounds the gate's time for a wide change.
-at_most() {
-  local packages
-  mapfile -t packages
+# most_changed COUNT copies that many packages, those with the most changed lines, and names the others in the summary.
+# That bounds the gate's time for a wide change.
+most_changed() {
+  local candidates packages
+  mapfile -t candidates
+  [ ${#candidates[@]} -gt 0 ] || return 0
+  mapfile -t packages < <(packages_by_changed_lines | only "${candidates[@]}")
+  [ ${#packages[@]} = 0 ] || printf '%s\n' "${packages[@]:0:$1}"
   if [ ${#packages[@]} -gt "$1" ]; then
-    skip "more than $1 packages changed; test them with make e2e-short PACKAGES='${packages[*]}'" >&2
-  elif [ ${#packages[@]} -gt 0 ]; then
-    printf '%s\n' "${packages[@]}"
+    skip "only the $1 most changed packages ran; test the others with make e2e-short PACKAGES='${packages[*]:$1}'" >&2
   fi
 }
 
