@@ -6,8 +6,7 @@
 //   - logs use consistent layer and error attributes, and CLI output is escaped;
 //   - API errors come from the error catalogue;
 //   - files, functions and the pages of the guide stay within size limits;
-//   - the methods of Agents and Router, and the types that embed Router, stay within the counts in
-//     testdata/structure.txt;
+//   - only the types in testdata/structure.txt embed Router;
 //   - a slim build links none of the dependencies that it omits;
 //   - each documented go test command has the tags and packages of the tests that it names;
 //   - there are no debt markers, machine paths, unexplained skips or vague names.

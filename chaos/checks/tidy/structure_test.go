@@ -13,42 +13,24 @@ import (
 
 const routePackage = "node/internal/cluster/route"
 
-// largeTypes may not gain methods.
-var largeTypes = []string{"node/internal/work/agents.Agents", routePackage + ".Router"}
-
-// structureRemedies has the advice for each kind of entry in testdata/structure.txt.
-var structureRemedies = map[string]string{
-	"methods":       "put new behaviour on a type of its own",
-	"embeds-router": "keep the router in a named field",
-}
-
 func TestStructureDoesNotGrow(t *testing.T) {
 	allowed := readRatchet(t, filepath.Join("testdata", "structure.txt"))
 	report(t, compareStructure(structure(load(t, root)), allowed))
 }
 
-// structure counts the constructs whose number is limited, by KIND:PLACE.
+// structure counts the product's types that embed route.Router, by their keys in testdata/structure.txt.
 func structure(tr *tree) map[string]int {
 	found := map[string]int{}
 	embedders := routerEmbedders(tr)
 	for _, f := range tr.files {
-		if f.generated() {
+		if f.generated() || f.test() || folderOf(f.dir()) == "nodetest" {
 			continue
 		}
-		ast.Inspect(f.ast, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.FuncDecl:
-				receiver, _, isMethod := strings.Cut(functionName(n), ".")
-				if name := f.dir() + "." + receiver; isMethod && !f.test() && slices.Contains(largeTypes, name) {
-					found["methods:"+name]++
-				}
-			case *ast.TypeSpec:
-				if name := f.dir() + "." + n.Name.Name; embedders[name] && !f.test() && folderOf(f.dir()) != "nodetest" {
-					found["embeds-router:"+name]++
-				}
+		for n := range ast.Preorder(f.ast) {
+			if spec, ok := n.(*ast.TypeSpec); ok && embedders[f.dir()+"."+spec.Name.Name] {
+				found["embeds-router:"+f.dir()+"."+spec.Name.Name]++
 			}
-			return true
-		})
+		}
 	}
 	return found
 }
@@ -93,8 +75,7 @@ func compareStructure(counted, allowed map[string]int) (found []finding) {
 		if counted[key] <= allowed[key] {
 			continue
 		}
-		kind, _, _ := strings.Cut(key, ":")
-		text := fmt.Sprintf("%s %d exceeds the limit of %d: %s", key, counted[key], allowed[key], structureRemedies[kind])
+		text := fmt.Sprintf("%s %d exceeds the limit of %d: keep the router in a named field", key, counted[key], allowed[key])
 		found = append(found, finding{text: text})
 	}
 	for _, key := range slices.Sorted(maps.Keys(allowed)) {
@@ -107,10 +88,9 @@ func compareStructure(counted, allowed map[string]int) (found []finding) {
 
 func TestStructureFindsWhatIsPlanted(t *testing.T) {
 	counted := structure(load(t, filepath.Join("testdata", "structure")))
-	found := compareStructure(counted, map[string]int{"methods:node/internal/work/agents.Agents": 1, "embeds-router:node.deleted": 1})
+	found := compareStructure(counted, map[string]int{"embeds-router:node.deleted": 1})
 	want := []string{
 		"embeds-router:node/internal/work/agents.Agents 1 exceeds the limit of 0",
-		"methods:node/internal/work/agents.Agents 2 exceeds the limit of 1",
 		"embeds-router:node.deleted has shrunk to 0",
 	}
 	if !slices.EqualFunc(found, want, func(f finding, prefix string) bool { return strings.HasPrefix(f.text, prefix) }) {

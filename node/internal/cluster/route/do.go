@@ -291,7 +291,7 @@ func (n *Router) proposeAll(shard uint32, cmds []ledger.Command, buf []byte, don
 			continue
 		}
 		if end, ok := task.Unwrap(c).(*task.EndAttempt); ok {
-			if ps, ok = releaseInTable(n, shard, end, ps, uint32(i), done); ok {
+			if ps, ok = n.releaseInTable(shard, end, ps, uint32(i), done); ok {
 				continue
 			}
 		}

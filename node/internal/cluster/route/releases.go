@@ -10,7 +10,7 @@ import (
 
 // releaseInTable handles a release that need not be written; see [lease.Table.Release]. It appends the proposal that
 // replaces the command, if any, to ps. If handled is false, the caller must propose c.
-func releaseInTable(n *Router, shard uint32, c *task.EndAttempt, ps []raftstore.Proposal, ref uint32, done func(raftstore.Result)) (_ []raftstore.Proposal, handled bool) {
+func (n *Router) releaseInTable(shard uint32, c *task.EndAttempt, ps []raftstore.Proposal, ref uint32, done func(raftstore.Result)) (_ []raftstore.Proposal, handled bool) {
 	table := n.LeaseTable(shard)
 	if table == nil || n.FormatOf(shard) < ledger.Format5 {
 		return ps, false

@@ -31,7 +31,7 @@ func (n *Agents) AgentsChanged(events []control.AgentEvent) {
 			continue
 		}
 		n.Dispatcher.RemoveSlot(e.ID)
-		handleLoss(n, e.ID)
+		n.handleLoss(e.ID)
 		if e.State == control.AgentGone {
 			n.tracker.Forget(e.ID)
 			n.scores.Deregistered(e.ID)
@@ -154,7 +154,7 @@ func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *
 		}
 		drained := s.draining.Load() || n.tracker.IsDraining(id, ended)
 		if proxied && !silent {
-			silent = !drained || mayHoldLeases(n, id)
+			silent = !drained || n.mayHoldLeases(id)
 		}
 		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
 			return

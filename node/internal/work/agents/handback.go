@@ -46,7 +46,7 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 		byNode[u.Node] = append(byNode[u.Node], u)
 	}
 	for node, leases := range byNode {
-		n.Background(func() { askNode(n, node, leases) })
+		n.Background(func() { n.askNode(node, leases) })
 	}
 }
 
@@ -54,7 +54,7 @@ func (n *Agents) askHeld(list []lease.Unconfirmed) {
 const denialTimeout = 500 * time.Millisecond
 
 // askNode confirms the leases that a node may have delivered, and takes back those that it denies.
-func askNode(n *Agents, node uint64, leases []lease.Unconfirmed) {
+func (n *Agents) askNode(node uint64, leases []lease.Unconfirmed) {
 	deadline := n.NowMillis() + n.PeerTimeout(denialTimeout).Milliseconds()
 	asked := make([]heldReport, len(leases))
 	for i, u := range leases {
@@ -106,7 +106,7 @@ func (n *Agents) holdingHere(ctx context.Context, list []heldReport) ([]bool, er
 		out[i] = n.Holds.ConfirmOrDeny(x.ID, x.Epoch, now)
 		if !out[i] {
 			var err error
-			if out[i], err = predatesProcess(ctx, n, x); err != nil {
+			if out[i], err = n.predatesProcess(ctx, x); err != nil {
 				return nil, err
 			}
 		}
@@ -116,7 +116,7 @@ func (n *Agents) holdingHere(ctx context.Context, list []heldReport) ([]bool, er
 
 // predatesProcess reports whether a current lease may have been granted before this process started. Leaders of
 // earlier releases send no age, so it then compares the clocks of two nodes.
-func predatesProcess(ctx context.Context, n *Agents, x heldReport) (bool, error) {
+func (n *Agents) predatesProcess(ctx context.Context, x heldReport) (bool, error) {
 	if x.MaxAgeMillis > 0 {
 		return n.Holds.Uptime().Milliseconds() <= x.MaxAgeMillis, nil
 	}

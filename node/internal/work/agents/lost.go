@@ -25,7 +25,7 @@ func endsLeases(state control.AgentStatus, reason string) bool {
 }
 
 // handleLoss ends the leases of an agent that the latest control entry records as lost.
-func handleLoss(n *Agents, id string) {
+func (n *Agents) handleLoss(id string) {
 	pool := n.fleets.LastHome(id).Pool()
 	var entryMillis int64
 	n.Control.View(func(c *control.Control) { entryMillis = c.NowMillis() })

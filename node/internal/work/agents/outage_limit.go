@@ -15,8 +15,8 @@ import (
 //   - A verify or rollback task has a default of the node's. It outlasts an outage like any other task.
 //   - A task that was submitted before its first worker started lacks the handler's retry options. It gets those, but at
 //     least the retries that it has for any other error.
-func outageLimit(ctx context.Context, n *Agents, id ledger.TaskID) uint32 {
-	t, role := specAndRole(ctx, n, id)
+func (n *Agents) outageLimit(ctx context.Context, id ledger.TaskID) uint32 {
+	t, role := n.specAndRole(ctx, id)
 	switch role {
 	case "":
 	case task.RoleVerify.String(), task.RoleRollback.String():
@@ -44,7 +44,7 @@ func outageLimit(ctx context.Context, n *Agents, id ledger.TaskID) uint32 {
 }
 
 // specAndRole prefers the local replica, because neither result changes. They are empty if the task cannot be read.
-func specAndRole(ctx context.Context, n *Agents, id ledger.TaskID) (api.TaskSpec, string) {
+func (n *Agents) specAndRole(ctx context.Context, id ledger.TaskID) (api.TaskSpec, string) {
 	if m := n.TaskShard(id.Shard()); m != nil {
 		switch t, found, _ := m.Peek(id); {
 		case found && t.Txn != nil:

@@ -11,7 +11,7 @@ import (
 
 // withOutputPatches returns the commands of a list of settlements, each with its output patch. It does not modify cmds.
 // An outcome matters more than its patch, so a patch that cannot be stored is omitted and not rejected.
-func withOutputPatches(n *Agents, cmds []ledger.Command, list []api.Settlement) []ledger.Command {
+func (n *Agents) withOutputPatches(cmds []ledger.Command, list []api.Settlement) []ledger.Command {
 	if n.FormatOf(spec.ControlShard) < ledger.Format8 || !slices.ContainsFunc(list, func(s api.Settlement) bool { return s.OutputPatch != "" }) {
 		return cmds
 	}

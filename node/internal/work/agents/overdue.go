@@ -70,7 +70,7 @@ func (n *Agents) dropEnded(q leasesOfRequest, list []lease.Report) bool {
 			gone = append(gone, lease.Revoked{ID: r.ID, Agent: r.Agent, Epoch: r.Epoch, Reason: revocationReason(state, "stale_lease")})
 		}
 	}
-	announceRevoked(n, gone)
+	n.announceRevoked(gone)
 	return true
 }
 

@@ -45,7 +45,7 @@ func (r replacedAgents) loop() {
 			if len(cmds) == maxReplaced {
 				continue
 			}
-			if mayHoldLeases(r.agents, id) {
+			if r.agents.mayHoldLeases(id) {
 				next[id] = now
 			} else if now-heldAt[id] >= replacedAfter.Milliseconds() {
 				cmds = append(cmds, &control.AgentDeregisterAsOf{ID: id, AsOf: status.Applied})
@@ -99,7 +99,7 @@ func (r replacedAgents) list(sinceMillis int64) (ids []string) {
 }
 
 // mayHoldLeases reports whether an agent holds a lease, or a shard cannot tell.
-func mayHoldLeases(n *Agents, agent string) bool {
+func (n *Agents) mayHoldLeases(agent string) bool {
 	for shard := uint32(1); shard < n.Shards(); shard++ {
 		if n.Stalled(shard) {
 			return true

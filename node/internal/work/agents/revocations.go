@@ -12,7 +12,7 @@ import (
 // know it relay its revocation. If that message is lost, the agent's next renewal is rejected.
 
 // announceRevoked notifies agents of revoked leases, wherever their sessions are. It does not block.
-func announceRevoked(n *Agents, gone []lease.Revoked) {
+func (n *Agents) announceRevoked(gone []lease.Revoked) {
 	n.Sessions.tell(gone)
 	remote := slices.DeleteFunc(gone, func(g lease.Revoked) bool { return n.Sessions.Connected(g.Agent) })
 	for part := range slices.Chunk(remote, api.MaxBatch) {

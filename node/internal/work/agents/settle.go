@@ -175,7 +175,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 			continue
 		}
 		if end, ok := c.(*task.EndAttempt); ok && end.Outage {
-			end.OutageLimit = outageLimit(ctx, n, id)
+			end.OutageLimit = n.outageLimit(ctx, id)
 		}
 		ends[i].ID, cmds[i] = id, c
 	}
@@ -185,7 +185,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	}
 	shard := func(i int) uint32 { return ends[i].ID.Shard() }
 	var gated []int // settlements whose results must pass a quality gate
-	n.Decide(ctx, withOutputPatches(n, cmds, list), shard, func(i int, a route.CommandResult) {
+	n.Decide(ctx, n.withOutputPatches(cmds, list), shard, func(i int, a route.CommandResult) {
 		if a.Err == nil && a.Outcome.Code == ledger.NotJudged {
 			gated = append(gated, i)
 			return
@@ -194,7 +194,7 @@ func (n *Agents) Settle(ctx context.Context, agentID string, list []api.Settleme
 	})
 	if len(gated) > 0 {
 		n.judge(ctx, gated, cmds, verdicts)
-		n.Decide(ctx, withOutputPatches(n, cmds, list), shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ends[i].ID, a) })
+		n.Decide(ctx, n.withOutputPatches(cmds, list), shard, func(i int, a route.CommandResult) { n.settleVerdict(&verdicts[i], &list[i], ends[i].ID, a) })
 	}
 	return verdicts, nil
 }

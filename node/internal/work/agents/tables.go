@@ -7,7 +7,7 @@ func (n *Agents) TasksChanged(_ uint32, events []task.Event) {
 	n.scores.Applied(events)
 	n.Dispatcher.FollowHandoffs(events)
 	if gone := n.Holds.Applied(events); len(gone) > 0 {
-		announceRevoked(n, gone)
+		n.announceRevoked(gone)
 	}
 }
 

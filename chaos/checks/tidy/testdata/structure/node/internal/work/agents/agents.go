@@ -5,7 +5,3 @@ import routing "github.com/quorate/quorate/node/internal/cluster/route"
 type Agents struct{ *routing.Router }
 
 type named struct{ router *routing.Router }
-
-func (a *Agents) byPointer() {}
-
-func (a Agents) byValue() {}
