@@ -55,7 +55,7 @@ type oidcCheck struct {
 // Check warns about this node's group mappings that expose a closed fleet.
 func (c oidcCheck) Check(_ context.Context, add route.AddCheck) {
 	if list := c.oidc.Exposing(c.n.fleets.Closed()); len(list) > 0 {
-		add(7, "single sign-on", "warn", "name a group and a fleet in each --oidc-group mapping: GROUP=ROLE@FLEET",
+		add(route.LayerGovernance, "single sign-on", route.CheckWarn, "name a group and a fleet in each --oidc-group mapping: GROUP=ROLE@FLEET",
 			"these mappings let people outside a closed fleet read it: %.400s", strings.Join(list, ", "))
 	}
 }

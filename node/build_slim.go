@@ -50,11 +50,11 @@ func (c slimCheck) Check(ctx context.Context, add route.AddCheck) {
 	list := fmt.Sprintf("%.400s", strings.Join(forwarded, ", "))
 	switch {
 	case len(forwarded) == 0:
-		add(7, name, "ok", "", "this node omits %s; no bound rule pack or cluster gate needs them", evaluators)
+		add(route.LayerGovernance, name, route.CheckOK, "", "this node omits %s; no bound rule pack or cluster gate needs them", evaluators)
 	case c.n.quality.FullNodeResponds(ctx):
-		add(7, name, "ok", "", "a full node evaluates these rule packs and gates for this node: %s", list)
+		add(route.LayerGovernance, name, route.CheckOK, "", "a full node evaluates these rule packs and gates for this node: %s", list)
 	default:
 		e := problem.NoFullNode(evaluators)
-		add(7, name, "fail", e.Hint, "%s; tasks wait or are rejected under these rule packs and gates: %s", e.Detail, list)
+		add(route.LayerGovernance, name, route.CheckFail, e.Hint, "%s; tasks wait or are rejected under these rule packs and gates: %s", e.Detail, list)
 	}
 }

@@ -291,20 +291,20 @@ func (n *Audit) CheckArchive(add route.AddCheck) {
 	n.archives.mu.Lock()
 	defer n.archives.mu.Unlock()
 	for _, shard := range slices.Sorted(maps.Keys(n.archives.mu.failed)) {
-		add(7, "archive", "warn", "the records remain in the journal; check the archive directory and its disk, then run quorate ledger archive",
+		add(route.LayerGovernance, "archive", route.CheckWarn, "the records remain in the journal; check the archive directory and its disk, then run quorate ledger archive",
 			"shard %d: cannot archive expired records: %v", shard, n.archives.mu.failed[shard])
 		return
 	}
 	policy := n.recordPolicy()
 	if policy.name == "" && n.Cfg.PruneDisk {
-		add(7, "archive", "ok", "", "audit records are kept until their disk space is needed (--disk-policy prune)")
+		add(route.LayerGovernance, "archive", route.CheckOK, "", "audit records are kept until their disk space is needed (--disk-policy prune)")
 		return
 	}
 	if policy.name == "" {
-		add(7, "archive", "ok", "", "audit records are kept forever (set a limit with quorate ledger retention --records DURATION)")
+		add(route.LayerGovernance, "archive", route.CheckOK, "", "audit records are kept forever (set a limit with quorate ledger retention --records DURATION)")
 		return
 	}
-	add(7, "archive", "ok", "", "expired audit records are archived in %s", n.Cfg.ArchiveDir)
+	add(route.LayerGovernance, "archive", route.CheckOK, "", "expired audit records are archived in %s", n.Cfg.ArchiveDir)
 }
 
 func (a *archiver) waits(shard uint32, policy string, now int64) bool {

@@ -186,14 +186,14 @@ func (s *Service) Check(_ context.Context, add route.AddCheck) {
 	warning := cmp.Or(s.omittedSince(last.Value.StartedAt), last.Value.Warning) // another node may have received the report
 	switch {
 	case len(failures) > 0:
-		add(5, name, "warn", "fix the cause; a schedule retries by itself, and keeps the earlier backups", "%s; %s", strings.Join(failures, "; "), newest)
+		add(route.LayerCoordination, name, route.CheckWarn, "fix the cause; a schedule retries by itself, and keeps the earlier backups", "%s; %s", strings.Join(failures, "; "), newest)
 	case warning != "":
-		add.About(route.Subject{Code: warningCode(warning)})(5, name, "warn", "fix the cause, and take another backup", "%s; %s", newest, warning)
+		add.About(route.Subject{Code: warningCode(warning)})(route.LayerCoordination, name, route.CheckWarn, "fix the cause, and take another backup", "%s; %s", newest, warning)
 	case last.Revision == 0:
-		add(5, name, "off", "", "%s; %s", newest, hint)
+		add(route.LayerCoordination, name, route.CheckOff, "", "%s; %s", newest, hint)
 	case age.Abs() > max(overdueIntervals*cmp.Or(s.interval(), DefaultInterval), time.Minute):
-		add(5, name, "warn", hint, "%s", newest)
+		add(route.LayerCoordination, name, route.CheckWarn, hint, "%s", newest)
 	default:
-		add(5, name, "ok", "", "%s", newest)
+		add(route.LayerCoordination, name, route.CheckOK, "", "%s", newest)
 	}
 }

@@ -42,10 +42,10 @@ func checkCertificates(c *api.Cluster, now time.Time, add route.AddCheck) {
 	const name, hint = "API certificate", "replace the files of --tls-cert and --tls-key; no restart is needed"
 	switch {
 	case len(expired) > 0:
-		add(2, name, "fail", hint, "the certificate has expired on %s", strings.Join(expired, ", "))
+		add(route.LayerCommunication, name, route.CheckFail, hint, "the certificate has expired on %s", strings.Join(expired, ", "))
 	case len(soon) > 0:
-		add(2, name, "warn", hint, "the certificate expires soon on %s", strings.Join(soon, ", "))
+		add(route.LayerCommunication, name, route.CheckWarn, hint, "the certificate expires soon on %s", strings.Join(soon, ", "))
 	case len(valid) > 0:
-		add(2, name, "ok", "", "the certificate expires on %s", strings.Join(valid, ", "))
+		add(route.LayerCommunication, name, route.CheckOK, "", "the certificate expires on %s", strings.Join(valid, ", "))
 	}
 }

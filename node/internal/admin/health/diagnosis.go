@@ -114,7 +114,7 @@ func (n *Health) checkStreaks(ctx context.Context, reports []streak.Streak, add 
 		if f.others > 0 {
 			f.detail += fmt.Sprintf("; similar warnings omitted: %d", f.others)
 		}
-		add.In(f.fleet)(f.layer, f.name, "warn", streakAdvice(f.kind, f.example), "%s", f.detail)
+		add.In(f.fleet)(f.layer, f.name, route.CheckWarn, streakAdvice(f.kind, f.example), "%s", f.detail)
 	}
 }
 
@@ -158,7 +158,7 @@ func (n *Health) diagnose(ctx context.Context, s *streak.Streak) (f finding, ok 
 	f.example = example.Task
 	switch s.Kind {
 	case streak.Handoff:
-		f.layer, f.name = layerSession, checkHandoff
+		f.layer, f.name = route.LayerSession, checkHandoff
 		f.detail = lastOf(count, "handoff") + " of " + s.Subject + inFleet(s.Fleet) + " failed"
 	case streak.Attempt:
 		t, err := n.tasks.Task(ctx, example.Task, 0)
@@ -167,17 +167,17 @@ func (n *Health) diagnose(ctx context.Context, s *streak.Streak) (f finding, ok 
 		}
 		f.layer, f.name = n.layerOfError(ctx, &t), checkAttempts
 		f.detail = lastOf(count, "attempt") + " of " + s.Subject + inFleet(s.Fleet) + " failed"
-		if f.layer == layerVerification {
+		if f.layer == route.LayerVerification {
 			f.name = checkGates
 			f.detail += " a gate"
-		} else if f.layer == layerSession && n.handoffProblems(&t).unresolved {
+		} else if f.layer == route.LayerSession && n.handoffProblems(&t).unresolved {
 			f.name = checkHandoff
 		}
 	case streak.Submission:
-		f.layer, f.name = layerGovernance, checkSubmissions
+		f.layer, f.name = route.LayerGovernance, checkSubmissions
 		f.detail = "the rules refused " + lastOf(count, "submission") + " of " + s.Subject + inFleet(s.Fleet)
 	case streak.Request:
-		f.layer, f.name = layerCommunication, checkAccess
+		f.layer, f.name = route.LayerCommunication, checkAccess
 		f.detail = fmt.Sprintf("at least %d requests%s were denied in the last %.0f minutes", count, inFleet(s.Fleet), streak.Window.Minutes())
 	default:
 		return f, false
@@ -205,8 +205,8 @@ func inFleet(fleet string) string {
 // dropContradictions omits the passing result of a service whose recent failures have a warning.
 func dropContradictions(results []result) []result {
 	for _, name := range []string{checkHandoff, checkGates} {
-		if slices.ContainsFunc(results, func(r result) bool { return r.check == name && r.Status == "warn" }) {
-			results = slices.DeleteFunc(results, func(r result) bool { return r.check == name && r.Status == "ok" })
+		if slices.ContainsFunc(results, func(r result) bool { return r.check == name && r.Status == route.CheckWarn }) {
+			results = slices.DeleteFunc(results, func(r result) bool { return r.check == name && r.Status == route.CheckOK })
 		}
 	}
 	return results
@@ -258,7 +258,7 @@ func (n *Health) checkStuck(add route.AddCheck) {
 	})
 	for _, fleet := range slices.Sorted(maps.Keys(byFleet)) {
 		slices.Sort(byFleet[fleet])
-		add.In(fleet)(layerDiscovery, "stuck agents", "warn", "restart them; quorate agent list --state draining lists them",
+		add.In(fleet)(route.LayerDiscovery, "stuck agents", route.CheckWarn, "restart them; quorate agent list --state draining lists them",
 			"agents%s report being stuck, and receive no tasks: %s", inFleet(fleet), joinFirst(byFleet[fleet]))
 	}
 }

@@ -24,7 +24,7 @@ func (n *Health) Doctor(ctx context.Context) (api.Doctor, error) {
 	results, err := n.check(ctx)
 	d := api.Doctor{Healthy: true, NodeID: n.ID.NodeID}
 	for _, r := range results {
-		d.Healthy = d.Healthy && r.Status != "fail"
+		d.Healthy = d.Healthy && r.Status != route.CheckFail
 		d.Checks = append(d.Checks, r.DoctorCheck)
 	}
 	slices.SortStableFunc(d.Checks, func(a, b api.DoctorCheck) int { return a.Layer - b.Layer })
@@ -84,7 +84,7 @@ func (n *Health) check(ctx context.Context) (results []result, err error) {
 	n.members.CheckChanges(ctx, add)
 	n.members.CheckGrowth(c.Growth, add)
 	n.checkClocks(add)
-	add(5, "time zones", "ok", "", "schedules use tzdata %s", cron.ZoneVersion())
+	add(route.LayerCoordination, "time zones", route.CheckOK, "", "schedules use tzdata %s", cron.ZoneVersion())
 	caller := api.CallerOf(ctx)
 	addVisible := func(layer int, name, status, hint, format string, args ...any) {
 		if subject, _ := route.CutSubject(args); mayRead(caller, subject.Fleet) {
@@ -133,11 +133,11 @@ func (n *Health) checkPeers(c *api.Cluster, add route.AddCheck) {
 		if n.Cfg.Secret != nil {
 			how = ", over TLS"
 		}
-		add(2, api.CheckPeers, "ok", "", "all %d nodes reachable from %s%s", len(c.Nodes), n.ID.NodeID, how)
+		add(route.LayerCommunication, api.CheckPeers, route.CheckOK, "", "all %d nodes reachable from %s%s", len(c.Nodes), n.ID.NodeID, how)
 	case len(gone)*2 < len(c.Nodes):
-		add(2, api.CheckPeers, "warn", "restart the node with its own data directory; it either catches up automatically or stops with an error", "not reachable: %s", strings.Join(gone, ", "))
+		add(route.LayerCommunication, api.CheckPeers, route.CheckWarn, "restart the node with its own data directory; it either catches up automatically or stops with an error", "not reachable: %s", strings.Join(gone, ", "))
 	default:
-		add(2, api.CheckPeers, "fail", "a majority must be up: start the missing nodes with their own data directories", "not reachable: %s", strings.Join(gone, ", "))
+		add(route.LayerCommunication, api.CheckPeers, route.CheckFail, "a majority must be up: start the missing nodes with their own data directories", "not reachable: %s", strings.Join(gone, ", "))
 	}
 }
 
@@ -170,10 +170,10 @@ func checkDiscovery(c *api.Cluster, stopped int, add route.AddCheck) {
 	}
 	sick := c.Agents[api.AgentUnresponsive] + max(c.Agents[api.AgentOffline]-stopped, 0)
 	if sick > 0 {
-		add(3, "agents", "warn", "find them with quorate agent list, and deregister those that will not return", "%d of %d agents unresponsive or offline", sick, total)
+		add(route.LayerDiscovery, "agents", route.CheckWarn, "find them with quorate agent list, and deregister those that will not return", "%d of %d agents unresponsive or offline", sick, total)
 		return
 	}
-	add(3, "agents", "ok", "", "%d agents registered, none unresponsive", total)
+	add(route.LayerDiscovery, "agents", route.CheckOK, "", "%d agents registered, none unresponsive", total)
 }
 
 // checkCoordination checks that every shard has a leader and up-to-date replicas.
@@ -192,14 +192,14 @@ func checkCoordination(c *api.Cluster, add route.AddCheck) {
 	}
 	switch {
 	case len(headless) > 0:
-		add(5, "consensus", "fail", "a majority of each shard's replicas must be up and connected; a replica that lost the end of its log cannot vote at first, so run the doctor on each node (--api)", "no leader: shard %s", strings.Join(headless, ", "))
+		add(route.LayerCoordination, "consensus", route.CheckFail, "a majority of each shard's replicas must be up and connected; a replica that lost the end of its log cannot vote at first, so run the doctor on each node (--api)", "no leader: shard %s", strings.Join(headless, ", "))
 	case len(stuck) > 0:
-		add(5, "consensus", "fail", "these nodes respond but do not catch up: check their logs, and run `quorate ledger verify --all` to detect a diverged history. To replace a node: "+problem.ReplaceNode("ID"),
+		add(route.LayerCoordination, "consensus", route.CheckFail, "these nodes respond but do not catch up: check their logs, and run `quorate ledger verify --all` to detect a diverged history. To replace a node: "+problem.ReplaceNode("ID"),
 			"lagging replicas without progress for a minute: shard %s", strings.Join(stuck, "; "))
 	case len(lagging) > 0:
-		add(5, "consensus", "warn", "a node that was down or slow catches up automatically; if it does not, check its log", "lagging replicas: shard %s", strings.Join(lagging, "; "))
+		add(route.LayerCoordination, "consensus", route.CheckWarn, "a node that was down or slow catches up automatically; if it does not, check its log", "lagging replicas: shard %s", strings.Join(lagging, "; "))
 	default:
-		add(5, "consensus", "ok", "", "%d shards, each with a leader and all replicas", len(c.Shards))
+		add(route.LayerCoordination, "consensus", route.CheckOK, "", "%d shards, each with a leader and all replicas", len(c.Shards))
 	}
 }
 
@@ -266,18 +266,18 @@ func (n *Health) checkLedger(ctx context.Context, add route.AddCheck) error {
 		records += h.Size
 	}
 	if cut {
-		add(7, "audit ledger", "ok", "", "verified the first %d records on %s; run `quorate ledger verify` to check all", records, n.ID.NodeID)
+		add(route.LayerGovernance, "audit ledger", route.CheckOK, "", "verified the first %d records on %s; run `quorate ledger verify` to check all", records, n.ID.NodeID)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	if !v.OK {
-		add(7, "audit ledger", "fail", n.audit.DamageHint(),
+		add(route.LayerGovernance, "audit ledger", route.CheckFail, n.audit.DamageHint(),
 			"shard %d record %d: %s", v.Bad[0].Shard, v.Bad[0].Seq, v.Bad[0].Reason)
 		return nil
 	}
-	add(7, "audit ledger", "ok", "", "verified all %d records on %s", records, n.ID.NodeID)
+	add(route.LayerGovernance, "audit ledger", route.CheckOK, "", "verified all %d records on %s", records, n.ID.NodeID)
 	return nil
 }
 
@@ -295,13 +295,13 @@ func (n *Health) checkNetwork(add route.AddCheck) {
 	}
 	switch rtt := n.Peers.LongestRoundTrip(); {
 	case len(differ) > 0:
-		add(2, "network", "warn", "restart the nodes one at a time with the same --network-profile, --heartbeat-interval and --election-timeout; until then the shortest heartbeat interval applies",
+		add(route.LayerCommunication, "network", route.CheckWarn, "restart the nodes one at a time with the same --network-profile, --heartbeat-interval and --election-timeout; until then the shortest heartbeat interval applies",
 			"network settings differ: %s uses %v, but %s", n.ID.NodeID, own, strings.Join(differ, ", "))
 	case rtt > own.Election/minElectionTrips:
-		add(2, "network", "warn", "use --network-profile wan, or raise --election-timeout, on every node",
+		add(route.LayerCommunication, "network", route.CheckWarn, "use --network-profile wan, or raise --election-timeout, on every node",
 			"a round trip of %v is too long for profile %v", rtt.Round(time.Millisecond), own)
 	default:
-		add(2, "network", "ok", "", "profile %v; longest round trip %v", own, rtt.Round(100*time.Microsecond))
+		add(route.LayerCommunication, "network", route.CheckOK, "", "profile %v; longest round trip %v", own, rtt.Round(100*time.Microsecond))
 	}
 }
 
@@ -312,7 +312,7 @@ const maxClockOffset = 5 * time.Second
 func (n *Health) checkClocks(add route.AddCheck) {
 	c := n.Cfg.Clock
 	if gap := c.Gap(); gap > maxClockOffset {
-		add(5, "clock", "warn", "if the system clock is wrong, synchronize it (NTP), and the gap closes within a minute. If it is right, a clock was ahead earlier: "+
+		add(route.LayerCoordination, "clock", route.CheckWarn, "if the system clock is wrong, synchronize it (NTP), and the gap closes within a minute. If it is right, a clock was ahead earlier: "+
 			"the gap shrinks by 14 minutes a day, and restoring a backup from before that time removes it. See quorate help clocks",
 			"ledger time (%s) is %s ahead of the system clock (%s); durations keep passing, and timestamps use ledger time",
 			c.Now().UTC().Format(time.RFC3339), longDuration(gap), c.Wall().UTC().Format(time.RFC3339))
@@ -329,10 +329,10 @@ func (n *Health) checkClocks(add route.AddCheck) {
 		}
 	}
 	if len(wrong) > 0 {
-		add(5, "clock", "warn", "synchronize the clocks (NTP); no restart is needed, and ledger time follows the majority within a minute", "%s", strings.Join(wrong, "; "))
+		add(route.LayerCoordination, "clock", route.CheckWarn, "synchronize the clocks (NTP); no restart is needed, and ledger time follows the majority within a minute", "%s", strings.Join(wrong, "; "))
 		return
 	}
-	add(5, "clock", "ok", "", "the clocks are within %v of ledger time", maxClockOffset)
+	add(route.LayerCoordination, "clock", route.CheckOK, "", "the clocks are within %v of ledger time", maxClockOffset)
 }
 
 // longDuration formats a duration in days if it is long, and otherwise to the second.
@@ -364,7 +364,7 @@ func (n *Health) checkPacks(add route.AddCheck) {
 		}
 	}
 	if len(list) > 0 {
-		add(7, "lenient rule packs", "warn", "upload and bind a corrected version; `quorate compliance example NAME` prints the latest version of a built-in pack",
+		add(route.LayerGovernance, "lenient rule packs", route.CheckWarn, "upload and bind a corrected version; `quorate compliance example NAME` prints the latest version of a built-in pack",
 			"these packs let some tasks pass unchecked: %s", firstFew(list))
 	}
 }

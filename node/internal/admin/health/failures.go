@@ -80,13 +80,13 @@ func checkZones(c *api.Cluster, add route.AddCheck) {
 	switch {
 	case len(zones) == 0:
 	case len(unknown) > 0:
-		add(5, "zones", "warn", "start every node with --zone", "nodes without a zone: %s", strings.Join(unknown, ", "))
+		add(route.LayerCoordination, "zones", route.CheckWarn, "start every node with --zone", "nodes without a zone: %s", strings.Join(unknown, ", "))
 	case len(zones) == 1:
-		add(5, "zones", "ok", "", "all nodes are in zone %s, so the cluster does not survive its loss", zones[0])
+		add(route.LayerCoordination, "zones", route.CheckOK, "", "all nodes are in zone %s, so the cluster does not survive its loss", zones[0])
 	case len(needed) > 0:
-		add(5, "zones", "warn", "start the nodes that are down, wait for moving replicas, or spread the nodes evenly over at least three zones",
+		add(route.LayerCoordination, "zones", route.CheckWarn, "start the nodes that are down, wait for moving replicas, or spread the nodes evenly over at least three zones",
 			"the cluster does not survive the loss of zone %s", strings.Join(needed, " or "))
 	default:
-		add(5, "zones", "ok", "", "the cluster survives the loss of any one zone: %s", strings.Join(zones, ", "))
+		add(route.LayerCoordination, "zones", route.CheckOK, "", "the cluster survives the loss of any one zone: %s", strings.Join(zones, ", "))
 	}
 }

@@ -36,10 +36,10 @@ func (n *Health) formatStatus(all map[uint64]stats) *api.FormatStatus {
 func checkFormat(f *api.FormatStatus, add route.AddCheck) {
 	switch {
 	case len(f.WaitingFor) > 0:
-		add(5, "format", "warn", "upgrade or start those nodes, and remove any that are permanently down", "%s", f.Describe())
+		add(route.LayerCoordination, "format", route.CheckWarn, "upgrade or start those nodes, and remove any that are permanently down", "%s", f.Describe())
 	case len(f.HeldBy) > 0:
-		add(5, "format", "warn", "run quorate cluster format --release to finish the upgrade; until then, you can return to the previous release", "%s", f.Describe())
+		add(route.LayerCoordination, "format", route.CheckWarn, "run quorate cluster format --release to finish the upgrade; until then, you can return to the previous release", "%s", f.Describe())
 	default:
-		add(5, "format", "ok", "", "%s", f.Describe())
+		add(route.LayerCoordination, "format", route.CheckOK, "", "%s", f.Describe())
 	}
 }

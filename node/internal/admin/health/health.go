@@ -20,11 +20,11 @@ func checkReplicas(c *api.Cluster, add route.AddCheck) {
 		}
 	}
 	if len(bad) > 0 {
-		add(5, "replicas", "fail", "a node that diverges from the majority stops and writes diverged.json to its data directory: keep that directory, and replace the node",
+		add(route.LayerCoordination, "replicas", route.CheckFail, "a node that diverges from the majority stops and writes diverged.json to its data directory: keep that directory, and replace the node",
 			"replicas diverged from the leader: shard %s", strings.Join(bad, "; "))
 		return
 	}
-	add(5, "replicas", "ok", "", "no replica has diverged from its leader")
+	add(route.LayerCoordination, "replicas", route.CheckOK, "", "no replica has diverged from its leader")
 }
 
 // checkDisks checks free disk space and log write latency.
@@ -43,10 +43,10 @@ func checkDisks(c *api.Cluster, add route.AddCheck) {
 	}
 	switch {
 	case len(low) > 0:
-		add(5, "disks", "fail", "free up disk space, or let --disk-policy prune delete the oldest finished data: new tasks are rejected (disk_full) unless a majority of the nodes has space, and existing tasks continue while the headroom lasts; a node stops if its disk fills up completely",
+		add(route.LayerCoordination, "disks", route.CheckFail, "free up disk space, or let --disk-policy prune delete the oldest finished data: new tasks are rejected (disk_full) unless a majority of the nodes has space, and existing tasks continue while the headroom lasts; a node stops if its disk fills up completely",
 			"almost full: %s", strings.Join(low, ", "))
 	case len(stalled) > 0:
-		add(5, "disks", "warn", "check the storage device: the node leads no shards while its log writes are stalled", "log writes are stalled on %s", strings.Join(stalled, ", "))
+		add(route.LayerCoordination, "disks", route.CheckWarn, "check the storage device: the node leads no shards while its log writes are stalled", "log writes are stalled on %s", strings.Join(stalled, ", "))
 	default:
 		var used []string
 		for _, x := range c.Nodes {
@@ -55,7 +55,7 @@ func checkDisks(c *api.Cluster, add route.AddCheck) {
 				used = append(used, fmt.Sprintf("%s %d MiB (log %d, state %d, journals %d, hashes and index %d, archive %d)", x.NodeID, p.Total>>20, p.Log>>20, p.State>>20, p.Journal>>20, (p.Hashes+p.Index)>>20, p.Archive>>20))
 			}
 		}
-		add(5, "disks", "ok", "", "every reachable node has free space and no stalled writes; in use: %s", strings.Join(used, "; "))
+		add(route.LayerCoordination, "disks", route.CheckOK, "", "every reachable node has free space and no stalled writes; in use: %s", strings.Join(used, "; "))
 	}
 }
 
@@ -70,7 +70,7 @@ const growAtPercent = 70
 // checkCapacity advises growth while it still helps: a backlog stays on its nodes.
 func (n *Health) checkCapacity(add route.AddCheck) {
 	if budget := n.Cfg.TaskMemoryBytes; budget != 0 && n.LiveBytes() >= budget/100*growAtPercent {
-		add(5, "capacity", "warn", "add workers, raise the budget, or add nodes with quorate node add ID before it is used up: new shards take only new tasks",
+		add(route.LayerCoordination, "capacity", route.CheckWarn, "add workers, raise the budget, or add nodes with quorate node add ID before it is used up: new shards take only new tasks",
 			"live tasks use %d%% of this node's memory budget", n.LiveBytes()*100/budget)
 	}
 }
@@ -109,20 +109,20 @@ func (n *Health) checkPlacement(c *api.Cluster, add route.AddCheck) {
 	n.Control.View(func(ctl *control.Control) { invites = len(ctl.Invites()) })
 	switch {
 	case len(doubtful) > 0:
-		add(5, "placement", "fail", raftstore.DoubtHint, "this node lost log entries that it had acknowledged: shard %s", strings.Join(doubtful, ", "))
+		add(route.LayerCoordination, "placement", route.CheckFail, raftstore.DoubtHint, "this node lost log entries that it had acknowledged: shard %s", strings.Join(doubtful, ", "))
 	case len(n.ID.Voters) == 1 && len(c.Nodes) == 1:
-		add(5, "placement", "warn", "run quorate node add --node-id ID, then start that node with --join; three nodes survive the loss of one", "one node: nothing is replicated")
+		add(route.LayerCoordination, "placement", route.CheckWarn, "run quorate node add --node-id ID, then start that node with --join; three nodes survive the loss of one", "one node: nothing is replicated")
 	case len(thin) > 0 && len(c.Nodes) < c.Replication.Factor && !slices.ContainsFunc(c.Nodes, func(x api.NodeStatus) bool { return !alive[x.NodeID] }):
-		add(5, "placement", "warn", "add nodes with quorate node add ID, then start them with --join",
+		add(route.LayerCoordination, "placement", route.CheckWarn, "add nodes with quorate node add ID, then start them with --join",
 			"under-replicated: %d replicas per shard need as many nodes, but the cluster has %d", c.Replication.Factor, len(c.Nodes))
 	case len(thin) > 0:
-		add(5, "placement", "warn", "restart the missing node; if it is permanently lost, run quorate node remove ID, then quorate node add --node-id NEW", "under-replicated: shard %s", strings.Join(thin, ", "))
+		add(route.LayerCoordination, "placement", route.CheckWarn, "restart the missing node; if it is permanently lost, run quorate node remove ID, then quorate node add --node-id NEW", "under-replicated: shard %s", strings.Join(thin, ", "))
 	case len(moving) > 0 || waiting > 0:
-		add(5, "placement", "ok", "", "replicas are moving: shard %s; %d nodes are joining or leaving", strings.Join(moving, ", "), waiting)
+		add(route.LayerCoordination, "placement", route.CheckOK, "", "replicas are moving: shard %s; %d nodes are joining or leaving", strings.Join(moving, ", "), waiting)
 	case invites > 0:
-		add(5, "placement", "ok", "", "every shard has its %d replicas in place; %d admitted nodes have not joined yet", c.Replication.Factor, invites)
+		add(route.LayerCoordination, "placement", route.CheckOK, "", "every shard has its %d replicas in place; %d admitted nodes have not joined yet", c.Replication.Factor, invites)
 	default:
-		add(5, "placement", "ok", "", "every shard has its %d replicas in place", c.Replication.Factor)
+		add(route.LayerCoordination, "placement", route.CheckOK, "", "every shard has its %d replicas in place", c.Replication.Factor)
 	}
 }
 
@@ -131,11 +131,11 @@ func (n *Health) checkMemory(add route.AddCheck) {
 	live, budget := n.LiveBytes()>>20, n.Cfg.TaskMemoryBytes>>20
 	switch {
 	case budget == 0:
-		add(5, "memory", "ok", "", "live tasks use about %d MiB on this node; no budget is set", live)
+		add(route.LayerCoordination, "memory", route.CheckOK, "", "live tasks use about %d MiB on this node; no budget is set", live)
 	case n.MemoryFull():
-		add(5, "memory", "fail", "wait for tasks to finish, cancel some, or raise the budget: new tasks are rejected (memory_full) unless a majority of the nodes has memory left",
+		add(route.LayerCoordination, "memory", route.CheckFail, "wait for tasks to finish, cancel some, or raise the budget: new tasks are rejected (memory_full) unless a majority of the nodes has memory left",
 			"live tasks use about %d MiB on this node, which exhausts the budget", live)
 	default:
-		add(5, "memory", "ok", "", "live tasks use about %d of %d MiB on this node", live, budget)
+		add(route.LayerCoordination, "memory", route.CheckOK, "", "live tasks use about %d of %d MiB on this node", live, budget)
 	}
 }

@@ -12,18 +12,8 @@ import (
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/policy/compliance"
-)
-
-// The layers of the Agent OSI Model.
-const (
-	layerExecution = iota + 1
-	layerCommunication
-	layerDiscovery
-	layerSession
-	layerCoordination
-	layerVerification
-	layerGovernance
 )
 
 func layerTitle(layer int) string { return fmt.Sprintf("L%d %s", layer, api.LayerName(layer)) }
@@ -36,9 +26,9 @@ var errorLayers = []struct {
 	layer   int
 	pattern *regexp.Regexp
 }{
-	{layerGovernance, regexp.MustCompile(`\b(rule_violated|compliance_refused)\b`)},
-	{layerDiscovery, regexp.MustCompile(`(?i)no such host|could not resolve host|name or service not known|\bENOTFOUND\b`)},
-	{layerCommunication, regexp.MustCompile(`(?i)\b(unauthorized|403:? forbidden|(error|status|code|http):? 40[13]|connection refused|ECONNREFUSED|x509|certificate verify failed)\b`)},
+	{route.LayerGovernance, regexp.MustCompile(`\b(rule_violated|compliance_refused)\b`)},
+	{route.LayerDiscovery, regexp.MustCompile(`(?i)no such host|could not resolve host|name or service not known|\bENOTFOUND\b`)},
+	{route.LayerCommunication, regexp.MustCompile(`(?i)\b(unauthorized|403:? forbidden|(error|status|code|http):? 40[13]|connection refused|ECONNREFUSED|x509|certificate verify failed)\b`)},
 }
 
 // layerOfCause returns the layer that a task's cause or its handler's error shows, or 0.
@@ -49,13 +39,13 @@ func layerOfCause(t *api.Task) int {
 	}
 	switch {
 	case hasCause(t, cause.Rejected, cause.RollbackFailed):
-		return layerGovernance
+		return route.LayerGovernance
 	case hasCause(t, cause.CheckFailed):
-		return layerVerification
+		return route.LayerVerification
 	case hasCause(t, cause.DependencyFailed):
-		return layerCoordination
+		return route.LayerCoordination
 	case hasCause(t, cause.DeadlinePassed) && t.State != "timed_out": // otherwise the error is that of its last attempt
-		return layerCoordination
+		return route.LayerCoordination
 	}
 	for _, x := range errorLayers {
 		if x.pattern.MatchString(message) {
@@ -75,24 +65,24 @@ const maxChildDepth = 4
 // layerOfError returns the layer in which a task's last error arose. An error without other evidence is the handler's.
 func (n *Health) layerOfError(ctx context.Context, t *api.Task) int {
 	if t.RollbackFailed {
-		return layerGovernance
+		return route.LayerGovernance
 	}
 	t = n.originOfError(ctx, t)
 	switch {
 	case waitsForCode(t):
-		return layerExecution
+		return route.LayerExecution
 	case n.refusedByGate(ctx, t):
-		return layerVerification
+		return route.LayerVerification
 	case t.State == "unknown", t.State == "timed_out" && t.LastError == "":
-		return layerCoordination
+		return route.LayerCoordination
 	}
 	if layer := layerOfCause(t); layer != 0 {
 		return layer
 	}
 	if p := n.handoffProblems(t); p.unresolved && t.UpdatedAt.Sub(p.list[len(p.list)-1].at) < handoffFailureGap {
-		return layerSession
+		return route.LayerSession
 	}
-	return layerExecution
+	return route.LayerExecution
 }
 
 // handoffFailureGap is the time within which a task's error counts as the result of a failed handoff.
@@ -151,18 +141,18 @@ func (n *Health) layerOfTask(ctx context.Context, t *api.Task) int {
 	}
 	switch {
 	case t.State == "awaiting_approval", waitsForToolApproval(t):
-		return layerGovernance
+		return route.LayerGovernance
 	case t.State == "completed":
 		return 0
 	case t.State == "cancelled" || t.UndoCause == "cancelled": // the error is the caller's reason
 		if cause.Rejected.Matches(t.CauseCode, t.LastError) || t.RollbackFailed || n.cancelledByRule(ctx, t) {
-			return layerGovernance
+			return route.LayerGovernance
 		}
 		return 0
 	case hasFailed(t):
 		return n.layerOfError(ctx, t)
 	case n.handoffProblems(t).unresolved:
-		return layerSession
+		return route.LayerSession
 	}
 	return 0
 }
@@ -174,11 +164,11 @@ func (n *Health) layerOfAgents(t *api.Task) (layer int) {
 	case t.State == "assigned" || t.State == "running":
 		n.Control.View(func(c *control.Control) {
 			if a, ok := c.Agent(t.AgentID); ok && isStuck(&a) {
-				layer = layerDiscovery
+				layer = route.LayerDiscovery
 			}
 		})
 	case t.State == "ready" && !t.SelfLeased && needsAgent(capability):
-		layer = layerExecution // no such agent has started
+		layer = route.LayerExecution // no such agent has started
 		for _, a := range n.eligibility.Serving(t.FleetID) {
 			if !able(a.Capabilities, capability) {
 				continue
@@ -186,7 +176,7 @@ func (n *Health) layerOfAgents(t *api.Task) (layer int) {
 			if a.State == control.AgentHealthy {
 				return 0
 			}
-			layer = layerDiscovery
+			layer = route.LayerDiscovery
 		}
 	}
 	return layer

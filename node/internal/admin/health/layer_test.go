@@ -4,18 +4,19 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/cluster/streak"
 )
 
 func TestLayerOfText(t *testing.T) {
 	for message, want := range map[string]int{
-		"L4 session: missing_tools: agent b lacks git":           layerSession,
-		"QuorateError: L7 quota_exceeded: fleet web is full":     layerGovernance,
-		`Error code: 429 - {"layer": 2, "code": "budget_spent"}`: layerCommunication,
-		"Error code: 401 - invalid x-api-key":                    layerCommunication,
-		"dial tcp: lookup billing.internal: no such host":        layerDiscovery,
-		"the task it waited for, t1, is failed":                  layerCoordination,
-		"its check t2 is failed":                                 layerVerification,
+		"L4 session: missing_tools: agent b lacks git":           route.LayerSession,
+		"QuorateError: L7 quota_exceeded: fleet web is full":     route.LayerGovernance,
+		`Error code: 429 - {"layer": 2, "code": "budget_spent"}`: route.LayerCommunication,
+		"Error code: 401 - invalid x-api-key":                    route.LayerCommunication,
+		"dial tcp: lookup billing.internal: no such host":        route.LayerDiscovery,
+		"the task it waited for, t1, is failed":                  route.LayerCoordination,
+		"its check t2 is failed":                                 route.LayerVerification,
 		"order 401 is out of stock":                              0,
 		"L2 cache: miss":                                         0,
 		"":                                                       0,

@@ -15,7 +15,7 @@ func (n *Health) checkVerificationPeriod(add route.AddCheck) {
 		replica.Machine.View(func(t *task.Tasks) { end = max(end, t.VerificationPeriodEndMillis()) })
 	}
 	if end > n.LedgerMillis() {
-		add(6, "lost history", "ok", "", "after a loss of history, new effects that have a verifier are verified before their first run until %s",
+		add(route.LayerVerification, "lost history", route.CheckOK, "", "after a loss of history, new effects that have a verifier are verified before their first run until %s",
 			spec.TimeOf(end).Format(time.RFC3339))
 	}
 }

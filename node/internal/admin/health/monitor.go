@@ -17,6 +17,7 @@ import (
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/internal/cluster/meter"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 const (
@@ -33,7 +34,7 @@ var (
 )
 
 // severities ranks the statuses of a check.
-var severities = map[string]int{"warn": 1, "fail": 2}
+var severities = map[string]int{route.CheckWarn: 1, route.CheckFail: 2}
 
 type checkLabels struct{ check, fleet string }
 
@@ -111,7 +112,7 @@ func (n *Health) runChecks() {
 	complete := false
 	defer func() { // also after a contained panic
 		if !complete {
-			results = append(results, result{DoctorCheck: api.DoctorCheck{Layer: 5, Status: "warn"}, check: checkDoctor})
+			results = append(results, result{DoctorCheck: api.DoctorCheck{Layer: route.LayerCoordination, Status: route.CheckWarn}, check: checkDoctor})
 		}
 		m := &n.monitor
 		m.mu.Lock()

@@ -57,13 +57,13 @@ func checkTolerance(c *api.Cluster, add route.AddCheck) {
 	detail += describePairs(c)
 	switch {
 	case members < r.Factor && r.Factor > control.ReplicationFactor:
-		add(5, "tolerance", "warn", fmt.Sprintf("add nodes with quorate node add ID, or run quorate cluster replication %d", control.ReplicationFactor),
+		add(route.LayerCoordination, "tolerance", route.CheckWarn, fmt.Sprintf("add nodes with quorate node add ID, or run quorate cluster replication %d", control.ReplicationFactor),
 			"%s; there are only %d full members", detail, members)
 	case r.Survives == 0 && members > 1:
-		add(5, "tolerance", "warn", "start the nodes that are down, or follow the advice of the placement check", "%s", detail)
+		add(route.LayerCoordination, "tolerance", route.CheckWarn, "start the nodes that are down, or follow the advice of the placement check", "%s", detail)
 	case members >= control.MaxReplicationFactor && r.Factor < control.MaxReplicationFactor:
-		add(5, "tolerance", "ok", "", "%s; `quorate cluster replication %d` makes it survive two", detail, control.MaxReplicationFactor)
+		add(route.LayerCoordination, "tolerance", route.CheckOK, "", "%s; `quorate cluster replication %d` makes it survive two", detail, control.MaxReplicationFactor)
 	default:
-		add(5, "tolerance", "ok", "", "%s", detail)
+		add(route.LayerCoordination, "tolerance", route.CheckOK, "", "%s", detail)
 	}
 }

@@ -77,10 +77,10 @@ func (n *Health) checkLinks(ctx context.Context, add route.AddCheck) {
 		case !l.AtSite:
 			ofHub = append(ofHub, l)
 		case isAbsent(&l):
-			add.In(l.Fleet)(layerCommunication, checkLink, "warn", "check that the link runs and can reach the hub; its log has the error. Uploads continue when it reconnects",
+			add.In(l.Fleet)(route.LayerCommunication, checkLink, route.CheckWarn, "check that the link runs and can reach the hub; its log has the error. Uploads continue when it reconnects",
 				"%s %s; %d waiting and %d held uploads", linkName(&l), linkState(&l), l.Waiting, l.Held)
 		default:
-			add.In(l.Fleet)(layerCommunication, checkLink, "ok", "", "%s is online; %d waiting and %d held uploads", linkName(&l), l.Waiting, l.Held)
+			add.In(l.Fleet)(route.LayerCommunication, checkLink, route.CheckOK, "", "%s is online; %d waiting and %d held uploads", linkName(&l), l.Waiting, l.Held)
 		}
 	}
 	if len(ofHub) > 0 {
@@ -98,7 +98,7 @@ func checkLinkFiles(all []sites.Link, add route.AddCheck) {
 		}
 	}
 	if len(old.names) > 0 {
-		add(layerCommunication, "link files", "warn", "write new files with quorate site rotate SITE, and start each link with its new file",
+		add(route.LayerCommunication, "link files", route.CheckWarn, "write new files with quorate site rotate SITE, and start each link with its new file",
 			"the link files of %s have seen %d or more cluster key rotations; each lengthens the TLS handshake, which eventually fails", old.firstNames(), oldLinkFileRotations)
 	}
 }
@@ -140,22 +140,22 @@ func (n *Health) checkSites(all []sites.Link, add route.AddCheck) {
 			unconnected.add(l)
 		}
 	}
-	status, hint := "ok", ""
+	status, hint := route.CheckOK, ""
 	detail := fmt.Sprintf("%d of %d sites online", len(all)-len(unconnected.names), len(all))
 	if len(offline.names) > 0 {
-		status, hint = "warn", "their tasks continue when they reconnect; see them with quorate site list --offline"
+		status, hint = route.CheckWarn, "their tasks continue when they reconnect; see them with quorate site list --offline"
 		detail = fmt.Sprintf("%d of %d sites are offline: %s", len(offline.names), len(all), offline.firstNames())
 		if len(offline.names) == 1 {
 			detail = "site " + offline.names[0] + " is offline"
 		}
 		detail += fmt.Sprintf("; longest absence %s; %s", longDuration(longest), offline.tasks())
 	} else if unconnected.waiting+unconnected.held > 0 {
-		status, hint = "warn", "start the link at each site, with its link file"
+		status, hint = route.CheckWarn, "start the link at each site, with its link file"
 	}
 	if len(unconnected.names) > 0 {
 		detail += fmt.Sprintf("; never connected: %s, with %s", unconnected.firstNames(), unconnected.tasks())
 	}
-	add(layerCommunication, CheckSites, status, hint, "%s", detail)
+	add(route.LayerCommunication, CheckSites, status, hint, "%s", detail)
 }
 
 // linkName returns what a message calls the other end of a link.

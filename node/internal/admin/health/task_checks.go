@@ -45,13 +45,13 @@ func (n *Health) checkTasks(ctx context.Context, c *api.Cluster, s survey, add r
 		counted = ", among the tasks that could be counted"
 	}
 	if len(c.MissingShards) > 0 {
-		add(5, checkCounts, "warn", "wait for the election, or start the nodes that are down", "%s", c.DescribePartial())
+		add(route.LayerCoordination, checkCounts, route.CheckWarn, "wait for the election, or start the nodes that are down", "%s", c.DescribePartial())
 	}
 	if unmet := n.checkRequirements(ctx, add); !unmet && total.WithoutAgent == 0 {
-		add(1, "execution", "ok", "", "%d healthy agents; every queued task has a capable agent%s", c.Agents[api.AgentHealthy], counted)
+		add(route.LayerExecution, "execution", route.CheckOK, "", "%d healthy agents; every queued task has a capable agent%s", c.Agents[api.AgentHealthy], counted)
 	}
 	if total.DeadLetters == 0 {
-		add(5, api.CheckDeadLetters, "ok", "", "none%s", counted)
+		add(route.LayerCoordination, api.CheckDeadLetters, route.CheckOK, "", "none%s", counted)
 	}
 }
 
@@ -67,7 +67,7 @@ func (n *Health) checkFleetTasks(fleet string, a *attention, deadLetterCause str
 		if fleet != "" && fleet != api.DefaultFleet {
 			subject += " of fleet " + fleet
 		}
-		add.About(route.Subject{Fleet: fleet, Tasks: tasks})(layer, name, "warn", hint, "%s %s", subject, cause)
+		add.About(route.Subject{Fleet: fleet, Tasks: tasks})(layer, name, route.CheckWarn, hint, "%s %s", subject, cause)
 	}
 	in := advice.Flag("fleet", fleet)
 	if a.WithoutAgent > 0 {
@@ -75,23 +75,23 @@ func (n *Health) checkFleetTasks(fleet string, a *attention, deadLetterCause str
 		if n.fleets.IsClosed(fleet) {
 			flags += in
 		}
-		warn(1, "execution", a.WithoutAgent, "start a capable agent: quorate agent run --id NAME"+flags+" -- COMMAND",
+		warn(route.LayerExecution, "execution", a.WithoutAgent, "start a capable agent: quorate agent run --id NAME"+flags+" -- COMMAND",
 			"cannot start: no healthy agent can do "+strings.Join(a.Capabilities, ", "))
 	}
-	warn(5, "waiting tasks", a.Overdue, "add agents, or find the cause with quorate task why "+a.OverdueTask,
+	warn(route.LayerCoordination, "waiting tasks", a.Overdue, "add agents, or find the cause with quorate task why "+a.OverdueTask,
 		fmt.Sprintf("waited more than %.0f minutes for an agent", longWait.Minutes()))
-	warn(7, "approvals", a.Unapproved, "review them with quorate task list --state awaiting_approval"+in+"; then run quorate task approve ID",
+	warn(route.LayerGovernance, "approvals", a.Unapproved, "review them with quorate task list --state awaiting_approval"+in+"; then run quorate task approve ID",
 		fmt.Sprintf("waited more than %.0f minutes for approval", longApprovalWait.Minutes()))
-	warn(5, "in doubt", a.InDoubt, "find them with quorate task list --state unknown"+in+"; quorate task why ID shows how to resolve one",
+	warn(route.LayerCoordination, "in doubt", a.InDoubt, "find them with quorate task list --state unknown"+in+"; quorate task why ID shows how to resolve one",
 		"stopped with an unknown outcome")
-	warn(7, "rollbacks", a.FailedRollbacks, "find them with quorate task list --rollback-failed"+in+"; quorate task why ID shows how to continue",
+	warn(route.LayerGovernance, "rollbacks", a.FailedRollbacks, "find them with quorate task list --rollback-failed"+in+"; quorate task why ID shows how to continue",
 		"could not be rolled back")
 	hint := fmt.Sprintf("see the errors with quorate task list --dead-letters%[1]s; fix the cause and run quorate task retry --dead-letters%[1]s, "+
 		"or run quorate task dismiss --dead-letters%[1]s", in)
 	if n.FormatOf(spec.ControlShard) < ledger.Format5 { // nothing refuses the retry of a handled failure yet
 		hint = "see the errors with quorate task list --state failed" + in + "; run quorate task why ID before a retry, because a workflow may have handled the failure"
 	}
-	warn(5, api.CheckDeadLetters, a.DeadLetters, hint, "failed permanently"+deadLetterCause)
+	warn(route.LayerCoordination, api.CheckDeadLetters, a.DeadLetters, hint, "failed permanently"+deadLetterCause)
 }
 
 // maxDoctorPages limits the pages of ready tasks in which the doctor looks for an unmet requirement.
@@ -123,7 +123,7 @@ func (n *Health) checkRequirements(ctx context.Context, add route.AddCheck) (unm
 		if more := len(list) - maxDoctorReasons; more > 0 {
 			list = append(list[:maxDoctorReasons], fmt.Sprintf("waits for %d more requirements", more))
 		}
-		add.In(fleet)(1, "execution", "warn", "see what each agent lacks: quorate task why "+examples[fleet], "queued work %s", strings.Join(list, "; other work "))
+		add.In(fleet)(route.LayerExecution, "execution", route.CheckWarn, "see what each agent lacks: quorate task why "+examples[fleet], "queued work %s", strings.Join(list, "; other work "))
 	}
 	return len(reasons) > 0
 }

@@ -50,7 +50,7 @@ func (n *Health) checkTokens(add route.AddCheck) {
 	n.Control.View(func(c *control.Control) { all = c.Tokens() })
 	for _, t := range expiringTokens(all, n.LedgerMillis()) {
 		ttl := (time.Duration(t.EndMillis-t.Millis) * time.Millisecond).Round(time.Second)
-		add.In(t.Fleet)(7, "token expiry", "warn", "give its holder a new one: quorate token create"+tokenFlags(&t)+" --ttl "+ttl.String(),
+		add.In(t.Fleet)(route.LayerGovernance, "token expiry", route.CheckWarn, "give its holder a new one: quorate token create"+tokenFlags(&t)+" --ttl "+ttl.String(),
 			"the token of %s is valid only until %s", t.Name, spec.TimeOf(t.EndMillis).Format(time.RFC3339))
 	}
 }

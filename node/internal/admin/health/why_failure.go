@@ -192,7 +192,7 @@ func (n *Health) checkMismatches(ctx context.Context, c *api.Cluster, add route.
 		page, _ := n.tasks.Tasks(ctx, f) // other checks report unavailable shards
 		for _, t := range page.Tasks {
 			if waitsForCode(&t) && caller.Sees(t.FleetID) {
-				add.In(t.FleetID)(1, "worker code", "warn", "see the step that differs: quorate task why "+t.TaskID, "a run of %s:%s waits for a worker whose code matches its saved steps", t.Action, t.Target)
+				add.In(t.FleetID)(route.LayerExecution, "worker code", route.CheckWarn, "see the step that differs: quorate task why "+t.TaskID, "a run of %s:%s waits for a worker whose code matches its saved steps", t.Action, t.Target)
 				return
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/schedule"
 )
@@ -29,11 +30,11 @@ func (n *Health) whyLayer(ctx context.Context, w *api.Why, t *api.Task) {
 		w.Details = append(w.Details, "it is a run of schedule "+origin.Name)
 	}
 	switch {
-	case layer == layerVerification:
+	case layer == route.LayerVerification:
 		w.Details = append(w.Details, "see the result that was judged: quorate task get "+t.TaskID)
-	case layer == layerSession && len(problems) > 0, n.layerOfAgents(t) != 0:
+	case layer == route.LayerSession && len(problems) > 0, n.layerOfAgents(t) != 0:
 		w.Details = append(w.Details, "see the state and capabilities of each agent: quorate agent list")
-	case layer <= layerSession && t.Attempts > 0 && t.LastError != "":
+	case layer <= route.LayerSession && t.Attempts > 0 && t.LastError != "":
 		w.Details = append(w.Details, "see the output of its attempts: quorate task logs "+t.TaskID)
 	}
 }

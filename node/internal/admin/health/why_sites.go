@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/node/internal/work/sites"
 )
@@ -44,7 +45,7 @@ func (n *Health) whyLinked(ctx context.Context, w *api.Why, t *api.Task) (layer 
 		if len(l.Take) > 0 {
 			w.Summary += "; it takes " + joinFirst(slices.Clone(l.Take))
 		}
-		return layerDiscovery, true
+		return route.LayerDiscovery, true
 	}
 	return 0, false
 }
@@ -68,7 +69,7 @@ func (n *Health) currentLink(ctx context.Context, local *sites.Link) *sites.Link
 // layerOfLink returns the layer of a task that needs a link's next message.
 func layerOfLink(l *sites.Link) int {
 	if isAbsent(l) {
-		return layerCommunication
+		return route.LayerCommunication
 	}
 	return 0
 }
@@ -83,15 +84,15 @@ func (n *Health) whyUntaken(w *api.Why, t *api.Task, l *sites.Link) (layer int) 
 	}
 	switch {
 	case isAbsent(l):
-		return layerCommunication
+		return route.LayerCommunication
 	case l.Held >= api.MaxLinkHeld:
 		w.Summary += fmt.Sprintf(", but holds its limit of %d tasks of one capability, or %d in all", api.MaxLinkHeld, api.MaxLinkHeldTotal)
 		w.Details = append(w.Details, "it takes more as their copies end at "+receiver)
-		return layerCoordination
+		return route.LayerCoordination
 	case spec.TimeOf(n.LedgerMillis()).Sub(t.UpdatedAt) > slowTake:
 		w.Summary += ", but has not taken it: " + receiver + " is probably full, a backlog is still crossing, or the link has just gone down"
 		w.Details = append(w.Details, "a link takes no tasks while the disk, memory or quota of "+receiver+" is full; the link's log has that error")
-		return layerCoordination
+		return route.LayerCoordination
 	}
 	return 0
 }
@@ -111,11 +112,11 @@ func whyHeld(w *api.Why, t *api.Task, l *sites.Link) (layer int) {
 	w.Summary += "; " + progress.Copy
 	switch {
 	case isAbsent(l):
-		return layerCommunication
+		return route.LayerCommunication
 	case sites.AwaitsApproval(progress):
-		return layerGovernance
+		return route.LayerGovernance
 	}
-	return layerCoordination
+	return route.LayerCoordination
 }
 
 // whyUnreported explains an effect that is unknown until its link reports.
@@ -127,9 +128,9 @@ func whyUnreported(w *api.Why, t *api.Task, l *sites.Link) (layer int) {
 	w.Summary = fmt.Sprintf("%s, and waits for the report of %s, which %s", cause, linkName(l), linkState(l))
 	w.Details = []string{"its copy may have run, or may still run; the task ends by itself when the link reports what happened"}
 	if isAbsent(l) {
-		return layerCommunication
+		return route.LayerCommunication
 	}
-	return layerCoordination
+	return route.LayerCoordination
 }
 
 // whyCarrier explains an unfinished carrier. The details of a suspended one already name its copy.

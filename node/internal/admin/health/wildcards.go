@@ -36,10 +36,10 @@ func (n *Health) checkWildcards(add route.AddCheck) {
 		}
 	}
 	if len(changed) > 0 {
-		add(7, "wildcards", "ok", "", "these patterns apply now, but earlier releases matched them literally: %s", firstFew(changed))
+		add(route.LayerGovernance, "wildcards", route.CheckOK, "", "these patterns apply now, but earlier releases matched them literally: %s", firstFew(changed))
 	}
 	if len(literal) > 0 {
-		add(7, "literal wildcards", "warn", "use exact names; quorate help wildcards lists where wildcards are supported", "* is not a wildcard in: %s", firstFew(literal))
+		add(route.LayerGovernance, "literal wildcards", route.CheckWarn, "use exact names; quorate help wildcards lists where wildcards are supported", "* is not a wildcard in: %s", firstFew(literal))
 	}
 }
 

@@ -92,6 +92,6 @@ func (n *Members) CheckChanges(ctx context.Context, add route.AddCheck) {
 	if err != nil || len(a.Failing) == 0 { // other checks report a missing leader
 		return
 	}
-	add(5, "membership changes", "warn", "fix the cause, and the cluster retries by itself; or remove the node with quorate node remove ID",
+	add(route.LayerCoordination, "membership changes", route.CheckWarn, "fix the cause, and the cluster retries by itself; or remove the node with quorate node remove ID",
 		"%d failing: %s", len(a.Failing), strings.Join(a.Failing[:min(len(a.Failing), maxFailuresShown)], "; "))
 }

@@ -133,11 +133,11 @@ func (n *Members) CheckGrowth(s *api.GrowthStatus, add route.AddCheck) {
 	}
 	switch {
 	case len(leaderless) > 0:
-		add(5, "growth", "warn", hint+". If most nodes of a new shard are lost permanently, back up the cluster and restore it",
+		add(route.LayerCoordination, "growth", route.CheckWarn, hint+". If most nodes of a new shard are lost permanently, back up the cluster and restore it",
 			"%s; no leader yet: shard %s", s.Describe(), strings.Join(leaderless, ", "))
 	case len(s.WaitsFor) > 0:
-		add(5, "growth", "warn", hint, "%s", s.Describe())
+		add(route.LayerCoordination, "growth", route.CheckWarn, hint, "%s", s.Describe())
 	case s.Stage != "":
-		add(5, "growth", "ok", "", "%s", s.Describe())
+		add(route.LayerCoordination, "growth", route.CheckOK, "", "%s", s.Describe())
 	}
 }

@@ -97,14 +97,14 @@ func (n *Members) CheckHistories(ctx context.Context, add route.AddCheck) {
 				continue // skip a peer that has no replica or no hashes, or timed out
 			}
 			if compared++; !same {
-				add(7, "histories", "fail", "keep both directories, because each may have records that the other lacks. Run the doctor on a third node to see which history the cluster follows; "+
+				add(route.LayerGovernance, "histories", route.CheckFail, "keep both directories, because each may have records that the other lacks. Run the doctor on a third node to see which history the cluster follows; "+
 					"`quorate restore --from-survivor` creates a cluster from the other one. To replace the diverged node: "+problem.ReplaceNode("ID"),
 					"%s and %s have different histories of shard %d: their first %d records differ", n.ID.NodeID, v.NodeID, shard, size)
 				return
 			}
 		}
 	}
-	add(7, "histories", "ok", "", "%d audit logs of other nodes are consistent with those of %s", compared, n.ID.NodeID)
+	add(route.LayerGovernance, "histories", route.CheckOK, "", "%d audit logs of other nodes are consistent with those of %s", compared, n.ID.NodeID)
 }
 
 // sameHistory compares a shard's tree heads on this node and a peer, at the size of the shorter

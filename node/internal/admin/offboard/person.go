@@ -136,9 +136,9 @@ func (s *Service) questionsTo(ctx context.Context, who *api.OffboardRequest, lef
 // administrator stands for its bearer, so it does not count.
 func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	if pauses := s.fleets.LocalPauses(ctx); len(pauses) > 0 && pauses[0].Cluster {
-		add(7, "pauses", "warn", "unless this is a drill, stop the original cluster and run quorate resume", "%s", pauses[0].Describe())
+		add(route.LayerGovernance, "pauses", route.CheckWarn, "unless this is a drill, stop the original cluster and run quorate resume", "%s", pauses[0].Describe())
 	} else if len(pauses) > 0 {
-		add(7, "pauses", "warn", "list them with quorate pause --list, and end this one with "+advice.Resume(&pauses[0]), "%d in effect; %s", len(pauses), pauses[0].Describe())
+		add(route.LayerGovernance, "pauses", route.CheckWarn, "list them with quorate pause --list, and end this one with "+advice.Resume(&pauses[0]), "%d in effect; %s", len(pauses), pauses[0].Describe())
 	}
 	caller, left := api.CallerOf(ctx), map[string][]string{}
 	var example ledger.Principal // advice names a revoked token, because another fleet may use its name
@@ -162,6 +162,6 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 	}
 	if len(people) > 0 {
 		hint := fmt.Sprintf("transfer those of %s with quorate token revoke %s --to NAME; they keep working", example.Name, example.Token)
-		add(7, "offboarding", "warn", hint, "people without a token have left objects behind: %s", strings.Join(people, "; "))
+		add(route.LayerGovernance, "offboarding", route.CheckWarn, hint, "people without a token have left objects behind: %s", strings.Join(people, "; "))
 	}
 }

@@ -28,10 +28,10 @@ const erasureLimit = 10 * time.Minute
 func (s *Service) checkErasure(add route.AddCheck) {
 	switch age, pending := s.r.Store.PurgePending(); {
 	case age > erasureLimit:
-		add(7, "erasure", "warn", "let the running backup or snapshot transfer finish, free disk space, or repair damaged data; the node's log has any error",
+		add(route.LayerGovernance, "erasure", route.CheckWarn, "let the running backup or snapshot transfer finish, free disk space, or repair damaged data; the node's log has any error",
 			"erased text may still be in this node's files after %s", age.Round(time.Second))
 	case pending:
-		add(7, "erasure", "ok", "", "this node is removing erased or replaced data from its files")
+		add(route.LayerGovernance, "erasure", route.CheckOK, "", "this node is removing erased or replaced data from its files")
 	}
 }
 
@@ -44,19 +44,19 @@ func (s *Service) checkEarlyDeletions(add route.AddCheck) {
 	s.eachShard(func(t *task.Tasks) {
 		x, err := t.EarlyDeletions()
 		if err != nil {
-			add(5, "early_deletion", "warn", "check this node's log and storage device", "cannot read the count of pruned tasks: %v", err)
+			add(route.LayerCoordination, "early_deletion", route.CheckWarn, "check this node's log and storage device", "cannot read the count of pruned tasks: %v", err)
 		}
 		sum.Pruned, sum.Trimmed, sum.LastMillis = sum.Pruned+x.Pruned, sum.Trimmed+x.Trimmed, max(sum.LastMillis, x.LastMillis)
 	})
 	if sum.LastMillis == 0 {
 		return
 	}
-	status, hint := "ok", ""
+	status, hint := route.CheckOK, ""
 	age := time.Duration(max(s.r.LedgerMillis()-sum.LastMillis, 0)) * time.Millisecond
 	if age < earlyDeletionWarning {
-		status, hint = "warn", "raise --disk-budget, free disk space, or set a retention that fits with `quorate ledger retention --tasks DURATION --keys DURATION`; a task stays as long as its key, and an expired key no longer prevents a repeat"
+		status, hint = route.CheckWarn, "raise --disk-budget, free disk space, or set a retention that fits with `quorate ledger retention --tasks DURATION --keys DURATION`; a task stays as long as its key, and an expired key no longer prevents a repeat"
 	}
-	add(5, "early_deletion", status, hint, "for lack of disk space, %d finished tasks were pruned and %d lost their inputs and step values, most recently %s ago",
+	add(route.LayerCoordination, "early_deletion", status, hint, "for lack of disk space, %d finished tasks were pruned and %d lost their inputs and step values, most recently %s ago",
 		sum.Pruned, sum.Trimmed, age.Round(time.Second))
 }
 
@@ -67,7 +67,7 @@ func (s *Service) checkHeadroom(add route.AddCheck) {
 	}
 	e := s.r.DiskExhausted()
 	_, backlog := s.r.Backlogs()
-	add(5, "headroom", "fail", e.Hint, "%s; %d unfinished tasks have %d MiB of input, and wait if a shard's leader is this full", e.Detail, s.unfinishedTasks(), backlog.Bytes>>20)
+	add(route.LayerCoordination, "headroom", route.CheckFail, e.Hint, "%s; %d unfinished tasks have %d MiB of input, and wait if a shard's leader is this full", e.Detail, s.unfinishedTasks(), backlog.Bytes>>20)
 }
 
 // Check reports whether this node will run out of disk space, and whether an erasure is overdue.
@@ -81,15 +81,15 @@ func (s *Service) Check(_ context.Context, add route.AddCheck) {
 		s.checkPruning(space, add)
 	case disk.BudgetBytes == 0:
 	case space.Level >= raftstore.SpaceTight && disk.FreeBytes >= 0 && disk.FreeBytes-disk.ReserveBytes < disk.BudgetBytes*7/8-disk.UsedBytes:
-		add(5, "disk_policy", "warn", "free space on the data directory's file system", "the file system is running out of space before the disk budget: %d MiB are free", disk.FreeBytes>>20)
+		add(route.LayerCoordination, "disk_policy", route.CheckWarn, "free space on the data directory's file system", "the file system is running out of space before the disk budget: %d MiB are free", disk.FreeBytes>>20)
 	case space.Level >= raftstore.SpaceTight:
-		add(5, "disk_policy", "warn", pruneHint, "the disk budget is running out: this node rejects new tasks after %d more MiB", max(space.RoomBytes, 0)>>20)
+		add(route.LayerCoordination, "disk_policy", route.CheckWarn, pruneHint, "the disk budget is running out: this node rejects new tasks after %d more MiB", max(space.RoomBytes, 0)>>20)
 	default:
 		if days, known := s.daysLeft(space); known && days < warnDays {
-			add(5, "disk_policy", "warn", pruneHint, "at their rate so far, audit records use up this node's disk budget in %.1f days", days)
+			add(route.LayerCoordination, "disk_policy", route.CheckWarn, pruneHint, "at their rate so far, audit records use up this node's disk budget in %.1f days", days)
 			return
 		}
-		add(5, "disk_policy", "ok", "", "refuse: audit data keeps growing, and new tasks are rejected once it fills the budget; --disk-policy prune deletes the oldest instead")
+		add(route.LayerCoordination, "disk_policy", route.CheckOK, "", "refuse: audit data keeps growing, and new tasks are rejected once it fills the budget; --disk-policy prune deletes the oldest instead")
 	}
 }
 
@@ -102,15 +102,15 @@ func (s *Service) checkPruning(space raftstore.Space, add route.AddCheck) {
 	})
 	switch {
 	case s.r.CannotPrune.Load() && space.Level >= raftstore.SpaceLow:
-		add(5, "disk_policy", "warn", "let waiting tasks finish or cancel them, shorten the retention of keys, free disk space, or raise --disk-budget",
+		add(route.LayerCoordination, "disk_policy", route.CheckWarn, "let waiting tasks finish or cancel them, shorten the retention of keys, free disk space, or raise --disk-budget",
 			"prune: nothing more can be deleted; unfinished tasks, idempotency keys or other programs use the space, or a majority of the nodes has enough")
 	case s.r.FormatOf(spec.ControlShard) < ledger.Format4:
-		add(5, "disk_policy", "warn", "finish the upgrade", "prune: until ledger format 4, a pruned task loses its idempotency key unless it is exactly_once")
+		add(route.LayerCoordination, "disk_policy", route.CheckWarn, "finish the upgrade", "prune: until ledger format 4, a pruned task loses its idempotency key unless it is exactly_once")
 	case retained && audit.Inside(s.r.Cfg.DataDir, s.r.Cfg.ArchiveDir):
-		add(5, "disk_policy", "warn", "set --archive-dir to a directory on another disk, so that records are archived there before they are pruned",
+		add(route.LayerCoordination, "disk_policy", route.CheckWarn, "set --archive-dir to a directory on another disk, so that records are archived there before they are pruned",
 			"prune: a retention for audit records is set, but this node deletes them and their archives earlier if it needs the space")
 	default:
-		add(5, "disk_policy", "ok", "", "prune: the oldest finished tasks and audit records are deleted when their space is needed")
+		add(route.LayerCoordination, "disk_policy", route.CheckOK, "", "prune: the oldest finished tasks and audit records are deleted when their space is needed")
 	}
 }
 

@@ -54,20 +54,20 @@ func (s *Service) report() report {
 	}
 	switch {
 	case p.Swapped:
-		return report{"warn", "is copying its data from its peers after damage: " + p.Reason, device}
+		return report{route.CheckWarn, "is copying its data from its peers after damage: " + p.Reason, device}
 	case p.New != 0 && len(s.r.Others()) == 0:
-		return report{"fail", "has damaged data: " + p.Reason, rescueHint(s.PermitRescue())}
+		return report{route.CheckFail, "has damaged data: " + p.Reason, rescueHint(s.PermitRescue())}
 	case p.New != 0 && len(s.r.Others()) < 2:
-		return report{"fail", "has damaged data, and a repair needs three nodes: " + p.Reason, problem.RestoreNode}
+		return report{route.CheckFail, "has damaged data, and a repair needs three nodes: " + p.Reason, problem.RestoreNode}
 	case p.New != 0:
-		return report{"fail", "has damaged data: " + p.Reason, "the repair waits: " + cmp.Or(waiting, "it begins shortly")}
+		return report{route.CheckFail, "has damaged data: " + p.Reason, "the repair waits: " + cmp.Or(waiting, "it begins shortly")}
 	case len(rescues) > 0:
-		return report{"warn", "rescued its data after damage: " + strings.Join(rescues, ", then "), "see " + s.path(reportsDir) + ", and " + device}
+		return report{route.CheckWarn, "rescued its data after damage: " + strings.Join(rescues, ", then "), "see " + s.path(reportsDir) + ", and " + device}
 	case len(lost) > 0:
-		return report{"warn", "may have lost acknowledged writes that no other node has: " + strings.Join(lost, ", "),
+		return report{route.CheckWarn, "may have lost acknowledged writes that no other node has: " + strings.Join(lost, ", "),
 			"check the target systems before clients resubmit recent effects; see quorate help backup"}
 	case len(recent) > 0:
-		return report{"warn", fmt.Sprintf("repaired damaged data (%d in 24 hours); the latest: %s", len(recent), recent[len(recent)-1].Reason), device}
+		return report{route.CheckWarn, fmt.Sprintf("repaired damaged data (%d in 24 hours); the latest: %s", len(recent), recent[len(recent)-1].Reason), device}
 	}
 	return report{}
 }
@@ -92,7 +92,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 			cancel()
 		}
 		if r.Status != "" {
-			add(5, "damage", r.Status, r.Hint, "%s %s", x.NodeID, r.Detail)
+			add(route.LayerCoordination, "damage", r.Status, r.Hint, "%s %s", x.NodeID, r.Detail)
 		}
 	}
 }

@@ -57,5 +57,5 @@ func (n *Service) Check(_ context.Context, add route.AddCheck) {
 	if len(names) > anonymousShown {
 		names, more = names[:anonymousShown], " and others"
 	}
-	add(2, "callers", "warn", "create tokens for these callers, then restart all nodes with --auth", "in the last hour, this node received requests without a token from %s%s", strings.Join(names, ", "), more)
+	add(route.LayerCommunication, "callers", route.CheckWarn, "create tokens for these callers, then restart all nodes with --auth", "in the last hour, this node received requests without a token from %s%s", strings.Join(names, ", "), more)
 }

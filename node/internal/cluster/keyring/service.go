@@ -290,6 +290,6 @@ func (n *Keyring) Check(ctx context.Context, add route.AddCheck) {
 		return
 	}
 	if behind := n.laggingMembers(ctx, &list[len(list)-1]); len(behind) > 0 {
-		add(2, "cluster key", "warn", "start or remove these nodes; the old key stays valid until then", "the cluster key rotation is waiting for %v", behind)
+		add(route.LayerCommunication, "cluster key", route.CheckWarn, "start or remove these nodes; the old key stays valid until then", "the cluster key rotation is waiting for %v", behind)
 	}
 }

@@ -1,6 +1,26 @@
 package route
 
-// AddCheck adds a check result to the doctor report. The name is a metric label, so it must be a constant.
+// The layers of the Agent OSI Model, numbered as in api.LayerName.
+const (
+	LayerExecution = iota + 1
+	LayerCommunication
+	LayerDiscovery
+	LayerSession
+	LayerCoordination
+	LayerVerification
+	LayerGovernance
+)
+
+// The statuses of a check result. The report shows a hint only with CheckWarn and CheckFail.
+const (
+	CheckOK   = "ok"
+	CheckWarn = "warn" // needs attention, but the cluster is still healthy
+	CheckFail = "fail" // makes the report unhealthy
+	CheckOff  = "off"  // the feature is not in use
+)
+
+// AddCheck adds a check result to the doctor report. The layer is a Layer constant, and the status a Check constant.
+// The name is a metric label, so it must be a constant too.
 // Write commands in the hint so that they run as printed; package advicetest follows them.
 type AddCheck func(layer int, name, status, hint, format string, args ...any)
 

@@ -117,11 +117,11 @@ func (n *Credentials) checkBudgets(add route.AddCheck) {
 		}
 	}
 	for _, fleet := range slices.Sorted(maps.Keys(spent)) {
-		add.In(fleet)(2, "budgets", "warn", "run quorate budget list for usage, and quorate budget costs --by agent for a breakdown",
+		add.In(fleet)(route.LayerCommunication, "budgets", route.CheckWarn, "run quorate budget list for usage, and quorate budget costs --by agent for a breakdown",
 			"these budgets are at least %d%% spent: %s", nearlySpent, strings.Join(slices.Compact(spent[fleet]), ", "))
 	}
 	if len(unaccounted) > 0 {
-		add(2, "budget shares", "warn", "start any stopped node, or raise the limit by the amount that quorate budget list shows as unaccounted",
+		add(route.LayerCommunication, "budget shares", route.CheckWarn, "start any stopped node, or raise the limit by the amount that quorate budget list shows as unaccounted",
 			"a node is unreachable or lost its call journal, so its shares of these budgets count as spent: %s", strings.Join(slices.Compact(unaccounted), ", "))
 	}
 }

@@ -24,7 +24,7 @@ func (n *Credentials) checkHolds(add route.AddCheck) {
 			held = append(held[:maxNamed], fmt.Sprintf("and %d more", len(held)-maxNamed))
 		}
 		if len(held) > 0 {
-			add.About(route.Subject{Object: name})(2, "rate limit of credential", "warn", "wait for a probe call to succeed, or end the hold with quorate credential put "+name+" --keep",
+			add.About(route.Subject{Object: name})(route.LayerCommunication, "rate limit of credential", route.CheckWarn, "wait for a probe call to succeed, or end the hold with quorate credential put "+name+" --keep",
 				"%s asked clients to back off; held back: %s", all[name].Origin, strings.Join(held, ", "))
 		}
 	}

@@ -45,7 +45,7 @@ func (n *Credentials) checkUnnamedCalls(add route.AddCheck) {
 	all := *n.all.Load()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if reason, remedy := n.leaseAdvice(all[name].Credential); reason != "" {
-			add.About(route.Subject{Object: name})(2, "unnamed calls of credential", "warn", remedy, "%s", reason)
+			add.About(route.Subject{Object: name})(route.LayerCommunication, "unnamed calls of credential", route.CheckWarn, remedy, "%s", reason)
 		}
 	}
 }

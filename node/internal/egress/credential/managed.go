@@ -54,7 +54,7 @@ func (n *Credentials) budgetWarning(b *control.Budget) string {
 func (n *Credentials) checkScopes(add route.AddCheck) {
 	for _, b := range n.Budgets() {
 		if warning := n.budgetWarning(b); warning != "" {
-			add.About(route.Subject{Object: b.Name})(2, "credential of budget", "warn", "store the credential, or store the budget again with the right name and all of its limits; see quorate budget set --help", "%s", warning)
+			add.About(route.Subject{Object: b.Name})(route.LayerCommunication, "credential of budget", route.CheckWarn, "store the credential, or store the budget again with the right name and all of its limits; see quorate budget set --help", "%s", warning)
 		}
 	}
 	var names []string
@@ -64,7 +64,7 @@ func (n *Credentials) checkScopes(add route.AddCheck) {
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		add(2, "credentials of open fleets", "warn", "give the agents tokens of their fleet, then run quorate fleet close FLEET",
+		add(route.LayerCommunication, "credentials of open fleets", route.CheckWarn, "give the agents tokens of their fleet, then run quorate fleet close FLEET",
 			"any agent token without a fleet can use these credentials by registering in their fleet: %s", strings.Join(names, ", "))
 	}
 }

@@ -248,6 +248,6 @@ func (n *Credentials) checkSecrets(add route.AddCheck) {
 		}
 	}
 	if slices.Sort(names); len(names) > 0 {
-		add(2, "credentials", "warn", "store each again with quorate credential put NAME < FILE or, after a restore, start the nodes with the original cluster key", "the cluster key cannot decrypt these credentials: %s", strings.Join(names, ", "))
+		add(route.LayerCommunication, "credentials", route.CheckWarn, "store each again with quorate credential put NAME < FILE or, after a restore, start the nodes with the original cluster key", "the cluster key cannot decrypt these credentials: %s", strings.Join(names, ", "))
 	}
 }

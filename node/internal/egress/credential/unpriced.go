@@ -142,12 +142,12 @@ func (n *Credentials) checkUnpriced(ctx context.Context, add route.AddCheck) {
 	}
 	calls, err := n.unpriced(ctx)
 	if err != nil {
-		add(2, "unpriced models", "warn", "check the node's disk", "the recorded costs cannot be read: %v", err)
+		add(route.LayerCommunication, "unpriced models", route.CheckWarn, "check the node's disk", "the recorded costs cannot be read: %v", err)
 	}
 	for _, b := range budgets {
 		v := budgetToAPI(b, false)
 		if why, remedy := n.priceProblems(&v, calls); why != "" {
-			add.About(route.Subject{Object: b.Name})(2, "unpriced models of budget", "warn", remedy, "%s", why)
+			add.About(route.Subject{Object: b.Name})(route.LayerCommunication, "unpriced models of budget", route.CheckWarn, remedy, "%s", why)
 		}
 	}
 }
@@ -179,10 +179,10 @@ func (n *Credentials) checkMetering(add route.AddCheck) {
 		switch x, ok := n.Known(r.Credential); {
 		case !ok || modelAPIOf(x.Credential) == metering.NoAPI:
 		case modelAPIOf(x.Credential) == "":
-			add.About(route.Subject{Object: x.Name})(2, "metering of credential", "warn", "run quorate credential put "+x.Name+" --keep --model-api API",
+			add.About(route.Subject{Object: x.Name})(route.LayerCommunication, "metering of credential", route.CheckWarn, "run quorate credential put "+x.Name+" --keep --model-api API",
 				"it calls models but declares no API, so calls to unknown endpoints can pass a budget")
 		case r.EstimatedCalls >= minEstimatedCalls && r.EstimatedCalls > r.Calls/2:
-			add.About(route.Subject{Object: x.Name})(2, "metering of credential", "warn", "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help prices",
+			add.About(route.Subject{Object: x.Name})(route.LayerCommunication, "metering of credential", route.CheckWarn, "add the prices of its tiers and tools, or use a gateway that states its cost; see quorate help prices",
 				"%d of today's %d charges are estimates", r.EstimatedCalls, r.Calls)
 		}
 	}

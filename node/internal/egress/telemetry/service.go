@@ -79,10 +79,10 @@ func (n *Telemetry) Run() {
 // Check reports ignored settings and a collector that does not accept spans.
 func (n *Telemetry) Check(_ context.Context, add route.AddCheck) {
 	if len(n.cfg.ignored) > 0 {
-		add(2, "span settings", "warn", "correct the variables and restart the node", "%s", strings.Join(n.cfg.ignored, "; "))
+		add(route.LayerCommunication, "span settings", route.CheckWarn, "correct the variables and restart the node", "%s", strings.Join(n.cfg.ignored, "; "))
 	}
 	if why := n.failure.Load(); why != nil {
-		add(2, "span export", "warn", "check the collector; it must accept OTLP over HTTP, usually on port 4318", "the last export to %s failed: %s", n.cfg.url.Host, *why)
+		add(route.LayerCommunication, "span export", route.CheckWarn, "check the collector; it must accept OTLP over HTTP, usually on port 4318", "the last export to %s failed: %s", n.cfg.url.Host, *why)
 	}
 }
 

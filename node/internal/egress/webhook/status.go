@@ -65,18 +65,18 @@ func (n *Service) Check(_ context.Context, add route.AddCheck) {
 			if pattern.Has(exactFleet) {
 				exactFleet = "FLEET"
 			}
-			add(2, "filter of webhook", "warn", "store it again, and add filters with exact names: quorate webhook add "+v.Name+" URL --replace"+advice.Flag("fleet", exactFleet), "* is not a wildcard in a webhook filter")
+			add(route.LayerCommunication, "filter of webhook", route.CheckWarn, "store it again, and add filters with exact names: quorate webhook add "+v.Name+" URL --replace"+advice.Flag("fleet", exactFleet), "* is not a wildcard in a webhook filter")
 		}
 		switch {
 		case v.Disabled:
-			add(2, "webhook", "warn", "resume delivery with quorate webhook redeliver "+v.Name+" --all, or delete the webhook with quorate webhook remove "+v.Name,
+			add(route.LayerCommunication, "webhook", route.CheckWarn, "resume delivery with quorate webhook redeliver "+v.Name+" --all, or delete the webhook with quorate webhook remove "+v.Name,
 				"the webhook is disabled because its receiver responded with 410 Gone")
 		case v.Failing != nil && n.LedgerMillis()-v.Failing.UnixMilli() > warnAfter.Milliseconds():
-			add(2, "webhook", "warn", "check the receiver with quorate webhook test "+v.Name+", and list the events with quorate webhook failed "+v.Name,
+			add(route.LayerCommunication, "webhook", route.CheckWarn, "check the receiver with quorate webhook test "+v.Name+", and list the events with quorate webhook failed "+v.Name,
 				"deliveries have failed since %s: %s", v.Failing.Format(time.RFC3339), v.Error)
 		}
 		if v.Dead > 0 {
-			add(2, "dead letters of webhook", "warn", "list them with quorate webhook failed "+v.Name+", then run quorate webhook redeliver "+v.Name+" --all or quorate webhook discard "+v.Name+" --all",
+			add(route.LayerCommunication, "dead letters of webhook", route.CheckWarn, "list them with quorate webhook failed "+v.Name+", then run quorate webhook redeliver "+v.Name+" --all or quorate webhook discard "+v.Name+" --all",
 				"%d events were not delivered and are no longer retried; beyond %d, the oldest are lost (%d so far)", v.Dead, control.MaxDeadLetters, v.Lost)
 		}
 	}

@@ -117,9 +117,9 @@ func (n *Service) Check(_ context.Context, add route.AddCheck) {
 		}
 	}
 	if slices.Sort(lax); len(lax) == 0 {
-		add(7, "autonomy", "ok", "", "every autonomy setting requires evidence for the task's capability")
+		add(route.LayerGovernance, "autonomy", route.CheckOK, "", "every autonomy setting requires evidence for the task's capability")
 		return
 	}
 	hint := fmt.Sprintf("quorate agent autonomy --fleet '%s' --tier %s --min-evidence 20", lax[0], guards[of.trust[lax[0]]-1].level)
-	add(7, "autonomy", "warn", hint, "agents need no results for the task's capability to work without approval in: %.256s", strings.Join(lax, ", "))
+	add(route.LayerGovernance, "autonomy", route.CheckWarn, hint, "agents need no results for the task's capability to work without approval in: %.256s", strings.Join(lax, ", "))
 }

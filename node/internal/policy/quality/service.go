@@ -266,7 +266,7 @@ const suspiciousPassCount = 20
 func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 	for _, g := range n.gates() {
 		if e := g.unreadable; e != nil {
-			add.About(route.Subject{Object: g.Name})(6, "gate", "fail", e.Hint, "%s", e.Detail)
+			add.About(route.Subject{Object: g.Name})(route.LayerVerification, "gate", route.CheckFail, e.Hint, "%s", e.Detail)
 		}
 	}
 	var sure []string
@@ -277,8 +277,8 @@ func (n *Quality) Check(_ context.Context, add route.AddCheck) {
 		}
 	}
 	if len(sure) > 0 {
-		add(6, "quality gates", "warn", "review the results that they passed; quorate gate list shows their pass rates", "some checker agents have never rejected a result: %s", strings.Join(sure[:min(len(sure), 5)], ", "))
+		add(route.LayerVerification, "quality gates", route.CheckWarn, "review the results that they passed; quorate gate list shows their pass rates", "some checker agents have never rejected a result: %s", strings.Join(sure[:min(len(sure), 5)], ", "))
 		return
 	}
-	add(6, "quality gates", "ok", "", "cluster gates: %d; checker agents: %d", len(n.gates()), len(checkers))
+	add(route.LayerVerification, "quality gates", route.CheckOK, "", "cluster gates: %d; checker agents: %d", len(n.gates()), len(checkers))
 }

@@ -19,7 +19,7 @@ func (n *Rules) flaggedHere(context.Context, struct{}) ([]string, error) {
 func (n *Rules) Check(ctx context.Context, add route.AddCheck) {
 	for _, f := range n.Fleets.All() {
 		if _, e := n.PacksOf(f.FleetID); e != nil {
-			add.About(route.Subject{Fleet: f.FleetID, Object: f.FleetID})(7, "rule packs of fleet", "fail", e.Hint, "%s", e.Detail)
+			add.About(route.Subject{Fleet: f.FleetID, Object: f.FleetID})(route.LayerGovernance, "rule packs of fleet", route.CheckFail, e.Hint, "%s", e.Detail)
 		}
 	}
 	n.checkMandates(add)
@@ -42,7 +42,7 @@ func (n *Rules) Check(ctx context.Context, add route.AddCheck) {
 	}
 	calls.Wait()
 	if differs = slices.DeleteFunc(differs, func(s string) bool { return s == "" }); len(differs) > 0 {
-		add(7, "auto-approval", "warn", "remove the flag and store the patterns in a fleet record: quorate fleet put FLEET --auto-approve PATTERN; fleet * applies to all",
+		add(route.LayerGovernance, "auto-approval", route.CheckWarn, "remove the flag and store the patterns in a fleet record: quorate fleet put FLEET --auto-approve PATTERN; fleet * applies to all",
 			"--auto-approve differs between nodes: %s has %q, but %s", n.ID.NodeID, mine, strings.Join(differs, ", "))
 	}
 }

@@ -74,7 +74,7 @@ func (n *Rules) checkMandates(add route.AddCheck) {
 		}
 		arguments := strings.Join(append([]string{shellQuoted(fleet)}, bound...), " ")
 		hint := fmt.Sprintf("upload a pack whose regulation has that name, and add it: quorate compliance bind %s PACK", arguments)
-		add.About(subject)(7, "mandatory regulations", "warn", hint, "%s", describeUncovered(fleet, list))
+		add.About(subject)(route.LayerGovernance, "mandatory regulations", route.CheckWarn, hint, "%s", describeUncovered(fleet, list))
 	}
 }
 

@@ -86,6 +86,6 @@ func (n *Rules) nonToolsWarning(ctx context.Context, fleets ...string) string {
 
 func (n *Rules) checkNonTools(ctx context.Context, add route.AddCheck) {
 	if warning := n.nonToolsWarning(ctx, append(n.FleetsWithPacks(), control.EveryFleet)...); warning != "" {
-		add(7, "rules for MCP servers", "warn", nonToolsRemedy, "%s", warning)
+		add(route.LayerGovernance, "rules for MCP servers", route.CheckWarn, nonToolsRemedy, "%s", warning)
 	}
 }

@@ -88,14 +88,14 @@ func (n *Certificates) Check(_ context.Context, add route.AddCheck) {
 			}
 		}
 	})
-	status, hint := "ok", ""
+	status, hint := route.CheckOK, ""
 	text := fmt.Sprintf("agents with a valid certificate: %d; with an invalid one: %d", valid, invalid)
 	if withoutCases > 0 {
 		text += fmt.Sprintf("; requirements without an eval set: %d (see --cases in quorate agent demand --help)", withoutCases)
 	}
 	if unbound > 0 && n.FormatOf(spec.ControlShard) >= ledger.Format3 {
-		status, hint = "warn", "run quorate agent test ID for each certificate without agent_version in GET /v1/certification"
+		status, hint = route.CheckWarn, "run quorate agent test ID for each certificate without agent_version in GET /v1/certification"
 		text += fmt.Sprintf("; certificates that apply to every version of their agent: %d", unbound)
 	}
-	add(6, "certification", status, hint, "%s", text)
+	add(route.LayerVerification, "certification", status, hint, "%s", text)
 }

@@ -123,7 +123,7 @@ func (n *Directory) Check(_ context.Context, add route.AddCheck) {
 		if more := len(reports) - len(named); more > 0 {
 			text += fmt.Sprintf(" and %d more agents", more)
 		}
-		add.In(fleet)(1, "handlers", "warn", "the worker's log names the tasks; restart the worker, and give the calls in its handlers a timeout",
+		add.In(fleet)(route.LayerExecution, "handlers", route.CheckWarn, "the worker's log names the tasks; restart the worker, and give the calls in its handlers a timeout",
 			"handlers still run after their stop signal: %s", text)
 	}
 }

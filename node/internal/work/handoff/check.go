@@ -16,14 +16,14 @@ const staleOfferAge = time.Hour
 // Check adds the status of handoffs to the doctor report.
 func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format2 {
-		add(4, "handoff", "warn", "upgrade every node to this release, and remove nodes that are permanently gone", "handoffs are unavailable until every node runs this release")
+		add(route.LayerSession, "handoff", route.CheckWarn, "upgrade every node to this release, and remove nodes that are permanently gone", "handoffs are unavailable until every node runs this release")
 		return
 	}
 	ctx, cancel := n.WithPeerTimeout(ctx, time.Second)
 	defer cancel()
 	list, err := n.gather(ctx, listRequest{Filter: api.HandoffFilter{Limit: api.MaxPage}})
 	if err != nil {
-		add(4, "handoff", "warn", "wait until every shard has a leader", "cannot list the handoff offers of every shard")
+		add(route.LayerSession, "handoff", route.CheckWarn, "wait until every shard has a leader", "cannot list the handoff offers of every shard")
 		return
 	}
 	open, old := 0, 0
@@ -36,8 +36,8 @@ func (n *Handoffs) Check(ctx context.Context, add route.AddCheck) {
 		}
 	}
 	if old > 0 {
-		add(4, "handoff", "warn", "run `quorate handoff inbox` to see the receivers; senders can withdraw their offers", "%d handoff offers are awaiting a response, %d of them for more than an hour", open, old)
+		add(route.LayerSession, "handoff", route.CheckWarn, "run `quorate handoff inbox` to see the receivers; senders can withdraw their offers", "%d handoff offers are awaiting a response, %d of them for more than an hour", open, old)
 		return
 	}
-	add(4, "handoff", "ok", "", "%d handoff offers are awaiting a response", open)
+	add(route.LayerSession, "handoff", route.CheckOK, "", "%d handoff offers are awaiting a response", open)
 }

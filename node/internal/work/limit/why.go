@@ -84,7 +84,7 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 		for i := range list {
 			if u := &list[i]; u.missing() && u.All.Waiting > 0 && !reported[u.Name.Fleet] {
 				reported[u.Name.Fleet] = true
-				add.In(u.Name.Fleet)(5, "limits", "warn", createHint(u.Name),
+				add.In(u.Name.Fleet)(route.LayerCoordination, "limits", route.CheckWarn, createHint(u.Name),
 					"limit %s does not exist in fleet %s; tasks that wait for it: %d", u.Name.Name, u.Name.Fleet, u.All.Waiting)
 			}
 		}

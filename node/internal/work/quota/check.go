@@ -42,11 +42,11 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 			largest = append(largest, fmt.Sprintf("%s %.1f MiB", fleet, float64(stored[fleet])/(1<<20)))
 		}
 		if most := s.of(fleet).MaxStoredBytes; most > 0 && 100*stored[fleet]/most >= warnPercent {
-			add.In(fleet)(7, "storage_quota", "warn", s.storedHint(fleet), "fleet %s uses %d%% of its quota of %d stored bytes", fleet, 100*stored[fleet]/most, most)
+			add.In(fleet)(route.LayerGovernance, "storage_quota", route.CheckWarn, s.storedHint(fleet), "fleet %s uses %d%% of its quota of %d stored bytes", fleet, 100*stored[fleet]/most, most)
 		}
 	}
 	if len(largest) > 0 {
-		add(5, "fleet_storage", "ok", "", "largest fleets by stored task data: %s", strings.Join(largest, ", "))
+		add(route.LayerCoordination, "fleet_storage", route.CheckOK, "", "largest fleets by stored task data: %s", strings.Join(largest, ", "))
 	}
 }
 
@@ -61,7 +61,7 @@ func (s *Service) checkWaiting(parts []shardUsage, add route.AddCheck) {
 	for _, fleet := range slices.Sorted(maps.Keys(waiting)) {
 		check := func(unit string, used, most int64) {
 			if most > 0 && 100*used/most >= warnPercent {
-				add.In(fleet)(7, "waiting_quota", "warn", "add workers, cancel tasks, or "+s.raiseHint(fleet, "max-waiting-"+unit),
+				add.In(fleet)(route.LayerGovernance, "waiting_quota", route.CheckWarn, "add workers, cancel tasks, or "+s.raiseHint(fleet, "max-waiting-"+unit),
 					"fleet %s uses %d%% of its quota of %d waiting %s", fleet, 100*used/most, most, unit)
 			}
 		}

@@ -115,7 +115,7 @@ func (s *Service) checkRuns(ctx context.Context, visible []*control.Resource, re
 		for _, key := range keys[:min(len(keys), maxReported)] {
 			text += fmt.Sprintf("; the last %d runs of %s in fleet %s failed; commonest cause: %s", failed[key].Count, key.Name, fleet, cmp.Or(failed[key].Cause, "not reported"))
 		}
-		add.In(fleet)(5, "schedules", "warn", "fix the cause, or pause the schedule; quorate task why "+failed[keys[0]].Task+" shows a failed run",
+		add.In(fleet)(route.LayerCoordination, "schedules", route.CheckWarn, "fix the cause, or pause the schedule; quorate task why "+failed[keys[0]].Task+" shows a failed run",
 			"%d of %d schedules keep failing%s", len(keys), len(visible), text)
 	}
 	return len(byFleet) > 0

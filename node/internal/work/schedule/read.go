@@ -296,12 +296,12 @@ func (s *Service) Check(ctx context.Context, add route.AddCheck) {
 			reasons = append(reasons, fmt.Sprintf("%s in fleet %s: %s", x.Name, x.FleetID, x.Warning))
 		}
 		hint := "correct the rule, quota or task, or pause the schedule; quorate schedule get " + advice.Quote(list[0].Name) + advice.Flag("fleet", fleet) + " lists the rejected times"
-		add.In(fleet)(5, "schedules", "warn", hint, "%d of %d schedules cannot submit their tasks; %s", len(list), total, strings.Join(reasons, "; "))
+		add.In(fleet)(route.LayerCoordination, "schedules", route.CheckWarn, hint, "%d of %d schedules cannot submit their tasks; %s", len(list), total, strings.Join(reasons, "; "))
 	}
 	switch {
 	case silent > 0:
-		add(5, "schedules", "warn", "restore the shards' quorum; their schedules do not fire until then", "%d task shards did not report their schedules", silent)
+		add(route.LayerCoordination, "schedules", route.CheckWarn, "restore the shards' quorum; their schedules do not fire until then", "%d task shards did not report their schedules", silent)
 	case len(failing) == 0 && !runsFail && !skipped:
-		add(5, "schedules", "ok", "", "schedules: %d, none with a rejected last task", total)
+		add(route.LayerCoordination, "schedules", route.CheckOK, "", "schedules: %d, none with a rejected last task", total)
 	}
 }

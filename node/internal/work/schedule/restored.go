@@ -127,7 +127,7 @@ func (s *Service) checkRestored(ctx context.Context, visible []*control.Resource
 		name := advice.Quote(first.Name) + advice.Flag("fleet", fleet)
 		// The hint fills in no time, because pasting it would repeat an effect that has no verifier.
 		hint := fmt.Sprintf("check which of them the lost cluster ran; quorate schedule trigger %s --time TIME runs a time; run quorate schedule dismiss %[1]s for the rest", name)
-		add.In(fleet)(5, "schedules", "warn", hint, "a restore skipped times of %d of %d schedules%s", len(list), len(visible), text)
+		add.In(fleet)(route.LayerCoordination, "schedules", route.CheckWarn, hint, "a restore skipped times of %d of %d schedules%s", len(list), len(visible), text)
 	}
 	return len(byFleet) > 0
 }
