@@ -11,8 +11,14 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// leaseAdvice returns why a credential should refuse the calls that name no lease, and how. Both are empty if it does,
-// if it cannot yet, or if no control depends on the task.
+// leaseAdvice returns a warning and its remedy if callers can bypass a credential's per-task controls.
+//
+// Tool approvals, data classes and per-task budget limits depend on the task that makes a call, but by default a call
+// need not identify its task. For example, such a call might not count against its task's token limit. A credential
+// that is stored with --while lease rejects these calls.
+//
+// Both results are empty if the credential already has that setting, if no control depends on the task, or before
+// ledger format 7, which the setting needs.
 func (n *Credentials) leaseAdvice(x *control.Credential) (reason, remedy string) {
 	var controls string
 	switch {

@@ -120,7 +120,12 @@ func (t *toolCall) noteRequest(ctx context.Context, action string) error {
 	return err
 }
 
-// noteDecision reverses noteRequest for an attempt that has called again, and has met the decision.
+// noteDecision removes an approved or rejected action from the calling task's pending approval requests.
+//
+// While noteRequest's record exists, a retryable failure of the task counts as a wait for the approval. That is wrong
+// once the attempt has seen the decision. For example, a handler repeats a tool call until it is approved, and then
+// fails for an unrelated reason: that failure must count as an ordinary one. So a call that finds the action decided
+// removes the record. Like noteRequest, it does nothing unless exactly one task can have made the call.
 func (t *toolCall) noteDecision(ctx context.Context, action string) error {
 	if len(t.creators) != 1 {
 		return nil
