@@ -78,6 +78,8 @@ var tutorialNames = map[string]string{
 	"a first worker in Python":                  "python",
 	"test, certify and route to the best agent": "quality",
 	"two teams from one YAML file":              "teams",
+	"a batch of shell jobs":                     "shell",
+	"from one device to a hub":                  "sites",
 	"a first worker in TypeScript":              "typescript",
 }
 
