@@ -27,6 +27,15 @@
 //
 // Several faults need Linux; docs/reference/limits.md#chaos-runs lists them.
 //
+// # Adding a test
+//
+// Every release freezes this package's exported names, so export nothing for the project's own tests. [StartJobs],
+// [StartSpending] and their like remain because they were released. Put test support in chaos/internal, and test a
+// new feature with a script in chaos/internal/scenarios, not with another workload. "make apidiff" fails if this
+// package exports a new function, method, type or variable.
+//
+// To poll for a condition or to choose a free port, call a function that the test's package or harness already has.
+//
 // # Goroutines
 //
 //	name       owner  state                      stops on
