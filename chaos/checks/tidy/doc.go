@@ -9,6 +9,7 @@
 //   - only the types in testdata/structure.txt embed Router;
 //   - a slim build links none of the dependencies that it omits;
 //   - each documented go test command has the tags and packages of the tests that it names;
+//   - .gitattributes marks exactly the generated files;
 //   - there are no debt markers, machine paths, unexplained skips or vague names.
 //
 // One rule applies only to changed lines: the head of an if statement may not assign a value that its condition
