@@ -33,7 +33,7 @@ packages_with = $$($(GO) list -e $(2) -f '{{if or .TestGoFiles .XTestGoFiles}}{{
 INTEGRATION_PACKAGES = $(call packages_with,^//go:build integration|testing\.Short,-tags integration)
 E2E_PACKAGES         = $(call packages_with,^//go:build e2e,-tags e2e)
 
-.PHONY: all build bin/quorate demo demo-agents test test-integration test-volume e2e e2e-short test-all lint reference clean
+.PHONY: all build bin/quorate demo demo-agents test test-integration test-volume e2e e2e-short test-all lint lint-shell reference clean
 
 all: build
 
@@ -78,11 +78,20 @@ e2e-short: override ARGS += -short
 e2e-short: e2e
 
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
+# Every Go module of the repository. `make lint MODULES=.` checks only the main one.
+MODULES ?= $(patsubst %/go.mod,%,$(addprefix ./,$(shell git ls-files '*go.mod' ':!*/testdata/*')))
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \
 	if [ -n "$$unformatted" ]; then echo "gofmt would change:"; echo "$$unformatted"; exit 1; fi
-	GOGC=300 $(GO) vet $(ALL_TIERS) ./...
-	GOGC=300 $(GO) run $(STATICCHECK) $(ALL_TIERS) ./...
+	@set -ex; for module in $(MODULES); do \
+		GOGC=300 $(GO) -C $$module vet $(ALL_TIERS) ./...; \
+		GOGC=300 $(GO) -C $$module run $(STATICCHECK) $(ALL_TIERS) ./...; \
+	done
+
+# Checks the shell scripts and the GitHub workflows. Needs ShellCheck and actionlint.
+lint-shell:
+	@.ci/files '*.sh' .ci/run .ci/files 'package/debian/p*' | xargs -0 shellcheck
+	actionlint
 
 # Regenerates the pages of docs/reference that are marked DO NOT EDIT.
 reference:

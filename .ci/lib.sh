@@ -34,6 +34,14 @@ changed_stages() {
   done
 }
 
+# changed_modules prints the Go modules other than the main one that have a changed file.
+changed_modules() {
+  local module
+  for module in $(git ls-files '*/go.mod' ':!*/testdata/*'); do
+    [ -z "$(changed_files "${module%go.mod}")" ] || echo "./${module%/go.mod}"
+  done
+}
+
 # packages_of reads files, and prints the nearest Go package above each. Test data belongs to the package that has it.
 packages_of() {
   local file dir

@@ -8,7 +8,7 @@ all_e2e_tools="$real_time_tools prometheus?"
 # The tools of each stage. If one cannot be installed, the gate skips the stage, and a full run fails. A tool with a
 # question mark is optional: the stage still runs, and the tests that need the tool skip themselves.
 declare -A stage_tools=(
-  [lint]='go-modules'
+  [lint]='go-modules shell-linters?'
   [lint-python]='python-linters'
   [lint-typescript]='typescript-worker typescript-sdk typescript-frameworks'
   [compat]='python3.11? typescript-sdk?'
@@ -43,6 +43,7 @@ install_tool() {
   mcp-server) go build -o "$tools/mcp-server" github.com/modelcontextprotocol/go-sdk/conformance/everything-server || exit ;;
 
   shell-tools) apt_install curl curl && apt_install jq jq && apt_install openssl openssl && apt_install ssh-keygen openssh-client ;;
+  shell-linters) { has shellcheck && has actionlint; } || conda_create shell-linters shellcheck actionlint ;;
   c-compiler) apt_install "${CC:-gcc}" gcc libc6-dev ;;
   nginx) apt_install nginx nginx ;;
   haproxy) apt_install haproxy haproxy ;;

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Creates .python, an environment with Celery, from conda-forge, PyPI or the system's packages.
 # Quorate's SDK runs on the same interpreter.
+# shellcheck disable=SC2317,SC2329 # the loop calls the from_ functions by name
 set -eu
 cd "$(dirname "$0")"
 env=$PWD/.python

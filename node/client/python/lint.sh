@@ -1,10 +1,11 @@
 #!/bin/sh
-# Lints the SDK, its tests and its examples, type-checks the SDK and the examples, and checks the SDK's layout. Needs ruff and mypy.
+# Lints every Python file of the repository, except those that pyproject.toml excludes. Also type-checks the SDK and the
+# examples, and checks the SDK's layout. Needs git, ruff and mypy.
 set -eu
 cd "$(dirname "$0")"
-set -- . ../internal/conformance/testdata ../../../docs/examples ../../../chaos/e2e/applications ../../../chaos/checks/apicheck ../../../bench/sdk/python
-ruff check --config pyproject.toml "$@"
-ruff format --check --config pyproject.toml "$@"
+run_ruff() { ../../../.ci/files ':/*.py' ':/*.pyi' pyproject.toml | xargs -0 ruff "$@" --config pyproject.toml --force-exclude; }
+run_ruff check
+run_ruff format --check
 python3 -B check_imports.py
 python3 -B check_introspection.py
 mypy

@@ -17,8 +17,15 @@ const acyclicImports = {
   },
 };
 
+const generated = ["**/dist", "node/client/typescript/src/work_pb.ts"];
+const olderThanTheLinter = [
+  "cmd/quorate/internal/coding/opencode.js",
+  "node/client/typescript/src/worker.ts",
+  "node/internal/server/console/ui/console.js",
+];
+
 export default [
-  { ignores: ["**/dist", "**/typescript/src/work_pb.ts", "**/typescript/src/worker.ts"] },
+  { ignores: [...generated, ...olderThanTheLinter] },
   ...tseslint.configs.recommended,
   acyclicImports,
 ];

@@ -1,4 +1,9 @@
+# shellcheck shell=sh
 # Runs git stash on a slot's own stash, or unchanged in another repository. stash.go defines the variables.
+
+# Declares the injected variables to ShellCheck, which then still reports a misspelled name.
+: "${crew_git=}" "${crew_slot=}" "${crew_stash_dir=}" "${crew_pin=}"
+
 path() { "$crew_git" rev-parse --path-format=absolute "$@"; }
 
 if ! [ "$(path --git-common-dir 2>/dev/null)" -ef "$crew_slot/../.." ]; then

@@ -1,5 +1,9 @@
+# shellcheck shell=sh
 # Runs git, with quorate-stash in place of the subcommand stash. Git itself then applies the options
 # before the subcommand, such as -C. stash.go explains why, and defines the variables.
+
+# Declares the injected variables to ShellCheck, which then still reports a misspelled name.
+: "${crew_git=}" "${crew_scripts=}" "${crew_stash_dir=}" "${crew_mirror=}"
 
 # run passes an agent's own command to the user's git, which may be a wrapper that calls this script again.
 run() {
