@@ -1,6 +1,6 @@
 # Release builds, and tests of other platforms. The top-level Makefile includes this file.
 
-.PHONY: release package check-platforms test-slim test-cross smoke-cross
+.PHONY: release package sdk-packages checksums check-platforms test-slim test-cross smoke-cross
 
 # Reproducible, static, stripped binaries for each supported platform. The version
 # comes from the commit.
@@ -24,6 +24,16 @@ package: PLATFORMS = linux/amd64 linux/arm64
 package: release
 	version=$(PACKAGE_VERSION) && package/build.sh "$$version"
 	@ls -l dist/*.deb
+
+# The Python wheel and the npm tarball. Needs pip and Node.js 20.
+sdk-packages:
+	@mkdir -p dist
+	python3 -m pip wheel --no-index --no-deps --wheel-dir dist node/client/python
+	cd node/client/typescript/quorate && npm ci --no-audit --no-fund --ignore-scripts && npm pack --silent --pack-destination '$(CURDIR)/dist'
+
+# Lists the binaries and packages that are in dist. `sha256sum -c SHA256SUMS` verifies them there.
+checksums:
+	cd dist && sha256sum quorate[-_]* >SHA256SUMS
 
 # Slim nodes alone, and in a cluster with a full node. Prints the size of the smallest program that embeds one.
 test-slim: build
