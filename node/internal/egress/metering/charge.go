@@ -37,7 +37,9 @@ func (m *Meter) Charge(sent bool) Charge {
 		tier = cmp.Or(tier, m.prompt.tier)
 	}
 	price := m.price(r.model)
-	iterations, certain := r.billedIterations()
+	lastIsFree, lastIsCertain := r.lastAttemptIsFree()
+	iterations, certain := r.billedIterations(lastIsFree)
+	certain = certain && lastIsCertain
 	exact := !c.Estimated && certain && m.understood(r, price)
 	var sum amount
 	add := func(price *Price, u usage) {
@@ -47,7 +49,7 @@ func (m *Meter) Charge(sent bool) Charge {
 	}
 	// Iterations itemize the top-level counts, and add work that those leave out.
 	itemized := !c.Estimated && slices.ContainsFunc(r.usage.iterations, func(it iteration) bool { return !it.extra })
-	if itemized {
+	if itemized || lastIsFree && !c.Estimated {
 		u = usage{searches: u.searches}
 	}
 	u.requests = 1

@@ -1,20 +1,18 @@
 package metering
 
-// With server-side fallback, Anthropic passes a refused request to another model, and reports each attempt as an
-// iteration. Whether it bills an attempt that was refused before any output depends on the refusal's category.
+// Whether Anthropic bills an attempt that was refused before any output depends on the refusal's category. With
+// server-side fallback, it passes a refused request to another model, and reports each attempt as an iteration. The
+// category of an earlier attempt is in a fallback block, and that of the last attempt in stop_details.
 
 import "slices"
 
-// refusals notes the categories in the fallback blocks of a response.
+// refusals notes the kinds of the categories of some refused attempts.
 type refusals struct {
 	billed, free, unknown bool
 }
 
-func (f *refusals) read(s *scanner) {
-	if !s.key.is("category") || !s.keyAt(s.depth).is("trigger") {
-		return
-	}
-	switch string(s.token.text()) {
+func (f *refusals) add(category *token) {
+	switch string(category.text()) {
 	case "bio", "frontier_llm", "reasoning_extraction":
 		f.billed = true
 	case "cyber", "cryptanalysis", "general_harms", "null":
@@ -24,12 +22,38 @@ func (f *refusals) read(s *scanner) {
 	}
 }
 
+// readRefusal looks for a category in the scanner's current value.
+func (r *response) readRefusal(s *scanner) {
+	if !s.key.is("category") {
+		return
+	}
+	ofResult := s.depth == 2 || s.depth == 3 && s.keyAt(2).is("delta")
+	switch parent := s.keyAt(s.depth); {
+	case parent.is("trigger"):
+		r.refusals.add(&s.token)
+	case parent.is("stop_details") && ofResult:
+		r.lastRefusal.add(&s.token)
+	}
+}
+
+// lastAttemptIsFree reports whether the attempt that the top-level usage describes is not billed. If the response does not
+// show that, the attempt is charged, and certain is false.
+func (r *response) lastAttemptIsFree() (free, certain bool) {
+	if r.usage.counts[outputTokens] > 0 || !r.final() {
+		return false, true
+	}
+	return r.lastRefusal == refusals{free: true}, !r.lastRefusal.unknown
+}
+
 // billedIterations returns the iterations to charge. If the response does not show whether a refused attempt is billed,
 // that attempt is included, and certain is false.
-func (r *response) billedIterations() (billed []iteration, certain bool) {
+func (r *response) billedIterations(lastIsFree bool) (billed []iteration, certain bool) {
 	all := r.usage.iterations
-	refusedAtOnce := func(it iteration) bool { return !it.extra && !it.fallback && it.counts[outputTokens] == 0 }
 	hasFallback := slices.ContainsFunc(all, func(it iteration) bool { return it.fallback })
+	if last := len(all) - 1; lastIsFree && last >= 0 && !all[last].extra {
+		all = all[:last]
+	}
+	refusedAtOnce := func(it iteration) bool { return !it.extra && !it.fallback && it.counts[outputTokens] == 0 }
 	if !hasFallback || !slices.ContainsFunc(all, refusedAtOnce) {
 		return all, true
 	}

@@ -20,7 +20,9 @@ type response struct {
 	scanner
 	usage     usageReader
 	grounding grounding
-	refusals  refusals
+
+	refusals    refusals // of the attempts before a fallback
+	lastRefusal refusals
 
 	framing framing
 	arrays  bool // a top-level array is a stream of chunks
@@ -162,7 +164,7 @@ func (r *response) value(s *scanner) {
 		return
 	}
 	r.readFailure(s)
-	r.refusals.read(s)
+	r.readRefusal(s)
 	if !t.quoted || t.size() == 0 {
 		if s.depth == 1 {
 			r.literal(s)
