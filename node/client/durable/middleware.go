@@ -81,6 +81,9 @@ func (s *scope) invokeTry(ctx context.Context, set *settings, try int, fn stepFu
 	var result tryResult
 	s.surround(ctx, set, StepInfo{Try: try}, func(ctx context.Context) Outcome {
 		result = s.invokeWithin(ctx, set.timeout, fn)
+		if result.failure != nil && s.run.Context.Err() == nil && s.isUnwound() {
+			return Outcome{Suspended: true}
+		}
 		return outcomeOf(s.run.Context, result.failure)
 	})
 	return result

@@ -231,7 +231,7 @@ func (a *Attempt) release(ctx context.Context, b *block) {
 	if cause := context.Cause(ctx); errors.Is(cause, client.ErrRevoked) || errors.Is(cause, client.ErrStopped) {
 		return // it ends with the attempt, or has moved with a handoff
 	}
-	if b.in != nil && b.in.run.Context.Err() != nil {
+	if b.in != nil && (b.in.run.Context.Err() != nil || b.in.isUnwound()) {
 		return // it stays with the task
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)

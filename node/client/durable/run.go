@@ -93,7 +93,6 @@ type run struct {
 		saving bool
 		saved  bool // this run has written a step
 
-		busy       int // operations that neither wait nor have an operation inside them
 		waits      map[*wait]struct{}
 		awaited    map[string]*wait
 		polling    bool

@@ -44,7 +44,10 @@ type scope struct {
 	inner    int                // operations in progress directly inside it
 	ended    bool
 
-	toolWait error // see awaitTool
+	busyInside int       // busy operations at any depth inside it; the handler's count omits those in [run.block]
+	released   bool      // it only waits for the end of the attempt
+	unwinder   *unwinder // nil unless it is a step whose function has started
+	toolWait   error     // see awaitTool and unwindIfIdle
 
 	// Only the operation's own goroutine sets these, while nothing runs inside it.
 	outageWait    time.Duration // the nearest [OutageWait]
@@ -80,6 +83,10 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	s, err := r.startOperation(ctx, claim)
 	if err != nil {
 		return nil, err
+	}
+	if wait := s.enclosingWait(); wait != nil { // a function that handles the wait's error must not pay for more work
+		defer s.end()
+		return nil, s.release(wait)
 	}
 	if s.parent.parent == nil {
 		if err := cmp.Or(r.saveRequests(), r.saveAbandoned(ctx)); err != nil {
@@ -138,12 +145,11 @@ func beginStep(ctx context.Context, name string, set *settings, input any) (*sco
 
 // start counts s as in progress. Call with the lock held.
 func (s *scope) start() {
-	r := s.run
-	r.mu.busy++
-	r.mu.busy -= s.parent.busy()
+	s.addBusy(1)
+	s.parent.addBusy(-s.parent.busy())
 	s.parent.inner++
 	s.parent.begun++
-	r.reconsider()
+	s.run.reconsider()
 }
 
 func (s *scope) end() {
@@ -157,19 +163,30 @@ func (s *scope) end() {
 			r.mu.stepCount += r.mu.size(name)
 		}
 	}
-	r.mu.busy -= s.busy()
-	s.ended = true
 	s.parent.inner--
-	r.mu.busy += s.parent.busy()
+	s.parent.addBusy(s.parent.busy()) // first, so that no enclosing step seems idle
+	s.addBusy(-s.busy())
+	s.ended = true
 	r.reconsider()
 }
 
 // busy returns 1 if s is an operation in progress with none inside it, and otherwise 0.
 func (s *scope) busy() int {
-	if s.parent == nil || s.ended || s.inner > 0 {
+	isOver := s.ended || s.released
+	if s.parent == nil || isOver || s.inner > 0 {
 		return 0
 	}
 	return 1
+}
+
+// addBusy reports a change of s.busy to the scopes around s. Call with the lock held.
+func (s *scope) addBusy(change int) {
+	for outer := s.parent; outer != nil; outer = outer.parent {
+		outer.busyInside += change
+	}
+	for outer := s.parent; outer != nil; outer = outer.parent {
+		outer.unwindIfIdle()
+	}
 }
 
 // freeNames lets other operations use the names of s. Call with the lock held.

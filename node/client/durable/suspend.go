@@ -84,7 +84,7 @@ func (r *run) block(ctx context.Context, w *wait, names []string) error {
 		r.mu.awaited[name] = w
 	}
 	r.mu.waits[w] = struct{}{}
-	r.mu.busy--
+	r.mu.root.busyInside--
 	if r.reconsider(); !r.mu.polling {
 		r.mu.polling = true
 		r.poller.Go(r.poll)
@@ -115,7 +115,7 @@ func (r *run) endWait(w *wait) {
 	}
 	delete(r.mu.waits, w)
 	close(w.over)
-	r.mu.busy++
+	r.mu.root.busyInside++
 	r.reconsider()
 }
 
@@ -154,11 +154,11 @@ func (r *run) reconsider() {
 		close(r.mu.changed)
 		r.mu.changed = nil
 	}
-	if r.mu.release != nil && r.mu.busy == 0 {
+	if r.mu.release != nil && r.mu.root.busyInside == 0 {
 		_ = r.interrupt(r.mu.release) // the blocked operations return it
 	}
 	returned := r.mu.finished || r.mu.failing
-	idle := r.mu.busy == 0 && len(r.mu.waits) > 0 && !returned
+	idle := r.mu.root.busyInside == 0 && len(r.mu.waits) > 0 && !returned
 	if idle == (r.mu.idle != nil) {
 		return
 	}

@@ -82,7 +82,7 @@ func (r *run) HandlerFailed(ctx context.Context, err error) {
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, maxReleaseWait)
 	defer cancel()
-	r.waitUntil(ctx, func() bool { return !r.mu.failing || r.mu.busy == 0 })
+	r.waitUntil(ctx, func() bool { return !r.mu.failing || r.mu.root.busyInside == 0 })
 	if undos && !r.attempt.inTest() { // as long as the cluster waits for a stopped worker
 		ctx, cancel := context.WithTimeout(ctx, time.Duration(r.Lease.LeaseSeconds*float64(time.Second)))
 		defer cancel()
