@@ -46,7 +46,7 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
 	reserved := c.meter.Reservation()
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Exempt: c.exempt() || c.listsToolsForTask(), TaskGuessed: c.isGuessed(),
+	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Exempt: c.usesNoBudget(), TaskGuessed: c.isGuessed(),
 		Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
 }
 

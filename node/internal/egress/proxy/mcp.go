@@ -110,10 +110,11 @@ func (c *call) classify(body []byte, h http.Header) (err error) {
 // call that has the last slot may wait for the client's response or cancellation.
 func (c *call) exempt() bool { return c.message != nil && c.message.Kind == mcpwire.Signal }
 
-// listsToolsForTask reports whether the call is a task's tools/list, which budgets ignore. Python's MCP client sends it
-// after a tool has run, to validate the result, so a refusal would make the task repeat that tool.
-func (c *call) listsToolsForTask() bool {
-	return c.message != nil && c.message.Method == "tools/list" && c.who.Task != ""
+// usesNoBudget reports whether budgets ignore the call. That includes a task's session messages, for two reasons. All
+// deferred tasks connect again at a reset, which would spend the budget before the first tool call. And Python's MCP
+// client lists the tools after a tool has run, so a refusal would make the task repeat that tool.
+func (c *call) usesNoBudget() bool {
+	return c.exempt() || c.who.Task != "" && c.isSessionMessage()
 }
 
 // recordedPath returns the path for the call's audit record. It names the method and tool of an MCP message.
