@@ -101,7 +101,7 @@ func (c *Control) describe(o Object) description {
 		return description{x.Fleet, x.Name, x.By, jsonObject(fields...)}
 	case rowBudget:
 		x := c.budgets.get(o.key)
-		return description{x.Fleet, x.Name, x.By, describeBudget(x, delegated)}
+		return description{x.Fleet, x.Name, x.By, c.describeBudget(x, delegated)}
 	case rowPack:
 		x := c.packs.get(o.key)
 		return description{"", x.Name, x.By, jsonObject("digest", shortDigest(x.Text))}
@@ -166,8 +166,12 @@ func describeOutlet(x *Outlet) string {
 	return jsonObject(members...)
 }
 
-func describeBudget(x *Budget, delegated bool) string {
-	members := []any{"credential", x.Credential, "fleet_id", x.Fleet, "agent", x.Agent, "each_agent", x.Each, "fleet_managed", delegated}
+func (c *Control) describeBudget(x *Budget, delegated bool) string {
+	credential := "credential_name"
+	if c.journal.Rules < shard.Format9 {
+		credential = "credential" // the name of a secret, so the record omits its value
+	}
+	members := []any{credential, x.Credential, "fleet_id", x.Fleet, "agent", x.Agent, "each_agent", x.Each, "fleet_managed", delegated}
 	if !x.Extension.Task.IsZero() {
 		members = append(members, "task_id", x.Extension.Task.String())
 	}

@@ -41,7 +41,11 @@ func (j *Journal) Write(r *shard.Record) {
 				r.Provenance = string((&shard.Provenance{Creators: creators}).Encode())
 			}
 		}
+		old, next := r.Old, r.New
 		BoundRecord(r)
+		if r.Object != "" && j.Rules >= shard.Format9 {
+			r.Old, r.New = boundValue(old), boundValue(next)
+		}
 		j.Chain(r.Append(j.Buf[:0]))
 		return
 	}
