@@ -4,6 +4,7 @@ package clustertest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -33,7 +34,10 @@ func TestBacklogSpendsItsBudgetOnToolCalls(t *testing.T) {
 			}
 			defer session.Close()
 			return durable.Do(ctx, "search", func(ctx context.Context) (int, error) {
-				_, err := session.CallTool(ctx, &mcp.CallToolParams{Name: "search"})
+				result, err := session.CallTool(ctx, &mcp.CallToolParams{Name: "search"})
+				if err == nil && result.IsError {
+					err = errors.New("the tool failed")
+				}
 				return 1, err
 			})
 		})
