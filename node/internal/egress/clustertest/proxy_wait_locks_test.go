@@ -298,7 +298,7 @@ func TestUnwoundStepIsSuspendedAndKeepsItsReservation(t *testing.T) {
 func sleepInSteps(ctx context.Context) (done bool, err error) {
 	for second := 0; second < 3 && err == nil; second++ {
 		done, err = durable.Step(ctx, "sleep", func(context.Context, int) (bool, error) {
-			time.Sleep(time.Second)
+			time.Sleep(time.Second) // stands for work, in virtual time
 			return true, nil
 		}, second)
 	}
