@@ -2,6 +2,7 @@ package durable
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -21,6 +22,7 @@ func init() {
 	bridge.Key = func(declared any, key string) (any, api.TaskSpec, error) { return declared.(submittable).runSpec(key) }
 	bridge.Handler = func(app any, action, target string) bridge.Attempt { return app.(*App).testHandler(action, target) }
 	bridge.Declaration = func(app any, capability string) api.Declaration { return app.(*App).declaration(capability) }
+	bridge.Logger = func(app any) *slog.Logger { return app.(*App).log }
 }
 
 func (d *Declared[In, Out]) submission(input any, options []Option) (*App, api.TaskSpec, error) {

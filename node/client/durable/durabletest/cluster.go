@@ -37,12 +37,16 @@ type cluster struct {
 	outcomes   map[string]any
 	began, now time.Time
 	err        error // a mistake in the test
+
+	warned      map[string]bool // by the name of an outcome
+	hasRunChild bool            // with its real handler
 }
 
 func newCluster(ctx context.Context, app any) *cluster {
 	now := time.Now()
 	return &cluster{ctx: ctx, app: app, began: now, now: now, changed: make(chan struct{}),
-		byID: map[string]*task{}, byKey: map[string]*task{}, answers: map[string]json.RawMessage{}, outcomes: map[string]any{}}
+		byID: map[string]*task{}, byKey: map[string]*task{}, answers: map[string]json.RawMessage{}, outcomes: map[string]any{},
+		warned: map[string]bool{}}
 }
 
 func (c *cluster) lock() (unlock func()) {
@@ -122,6 +126,7 @@ func (c *cluster) run(limit time.Time) error {
 		case slices.ContainsFunc(c.tasks, c.proceed):
 		case slices.ContainsFunc(c.tasks, (*task).lendLocks):
 		case limit.IsZero() && c.rootFinished() || !c.advanceClock(limit):
+			c.warnOfUnusedOutcomes()
 			return nil
 		}
 	}
@@ -169,6 +174,7 @@ func (c *cluster) start(t *task, attempt bridge.Attempt) {
 		c.err = fmt.Errorf("durabletest: %s has not finished after %d runs; use Advance to test an endless loop", t.capability(), maxRuns)
 		return
 	}
+	c.hasRunChild = c.hasRunChild || t.parent != nil
 	t.Epoch++
 	t.State, t.suspension, t.idleAt, t.leasedAt = running, nil, 0, t.seq
 	t.uncaught = nil

@@ -52,6 +52,9 @@ func (r *Run[Out]) Answer(name string, value any) *Run[Out] {
 
 // Supply replaces the handler of the children and undo tasks with this full step name or capability. If outcome is an
 // error, they fail with it. Otherwise it is their result.
+//
+// It replaces no step's function. The app's logger gets a warning about a name that matches neither a child nor a
+// handler of the app.
 func (r *Run[Out]) Supply(stepOrCapability string, outcome any) *Run[Out] {
 	defer r.c.lock()()
 	r.c.outcomes[stepOrCapability] = outcome

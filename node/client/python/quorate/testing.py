@@ -20,7 +20,6 @@ import functools
 import itertools
 import math
 import os
-import re
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
@@ -30,11 +29,13 @@ from typing import Any, Generic, Self, TypeVar
 
 from ._app import App
 from ._core import codec as _codec
+from ._core.config import log
 from ._core.options import Duration, seconds
 from ._errors import UNCAUGHT_MARK, TaskFailedError, describe
 from ._memory.cluster import MemoryCluster
 from ._memory.keys import Key
 from ._memory.record import Record
+from ._memory.unused import unused_results, without_index
 from ._records import Step
 from ._steps.store import FINAL_STATES
 from ._tasks.attempt import NOTES_FORMAT, Attempt, block
@@ -112,6 +113,7 @@ class Run(Generic[Out]):
             keyed.begin(self._root)
         self._answers: dict[str, list[Any]] = {}
         self._results: dict[str, Callable[[Any], object]] = {}  # by step name or capability
+        self._exempt: set[str] = set()  # the results that have had their warning, or were supplied by a declaration
         self._held: dict[Attempt, asyncio.Task[None]] = {}
         self._epochs = itertools.count(1)
         self._has_lent = self._paused_at_loan = False
@@ -136,7 +138,12 @@ class Run(Generic[Out]):
         return self
 
     def supply(self, child: str | Task[Any, Any], outcome: object) -> Self:
-        """Replaces the children of a declaration, a step or a map with a result, an exception or a function of the JSON input."""
+        """Replaces the children of a declaration, a step or a map with a result, an exception or a function of the JSON input.
+
+        It replaces no step's function. A name that matches neither a child nor a handler of the app gets a logged warning.
+        """
+        if not isinstance(child, str):
+            self._exempt.add(child.capability)
         self._results[child if isinstance(child, str) else child.capability] = outcome if callable(outcome) else lambda _: outcome
         return self
 
@@ -288,7 +295,20 @@ class Run(Generic[Out]):
                     return
             elif self._has_ended() or not self._cluster.advance(limit):
                 self._cluster.advance_keys()  # a state may have expired
+                self._warn_about_unused_results(worker)
                 return
+
+    def _warn_about_unused_results(self, worker: Worker) -> None:
+        """A capability of the app gets no warning, because the test may take another branch."""
+        tasks = self._cluster.tasks.values()
+        has_ended = self._root.state in FINAL_STATES
+        if self._root.key:  # a later message may need the result, so it is suspect only once a child has run its handler
+            has_ended = has_ended and any(task.parent and task.holder for task in tasks)
+        for name, warning in unused_results(self._results, tasks, has_ended):
+            action, _, target = name.partition(":")
+            if name not in self._exempt and not (target and worker.handler(action, target)):
+                self._exempt.add(name)
+                log.warning(warning, name)
 
     def _has_ended(self) -> bool:
         """Time goes on for an idle key."""
@@ -316,7 +336,7 @@ class Run(Generic[Out]):
                 if values and (step := task.steps.get(name)) and (step["kind"], step["state"]) == ("question", "open"):
                     task.change(name, state="done", value=values.pop(0))
                     delivered = True
-            names = task.step, re.sub(r"/\d+$", "", task.step), task.capability
+            names = task.step, without_index(task.step), task.capability
             stub = next((self._results[name] for name in names if name in self._results), None)
             if stub and task is not self._root and task.ready_at <= self._cluster.now:
                 self._replace(task, stub)

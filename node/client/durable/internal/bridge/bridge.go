@@ -2,6 +2,7 @@ package bridge
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -22,6 +23,8 @@ var (
 	Handler func(app any, action, target string) Attempt
 	// Declaration takes a *durable.App. It returns the options of its handler for the capability, if there is one.
 	Declaration func(app any, capability string) api.Declaration
+	// Logger takes a *durable.App.
+	Logger func(app any) *slog.Logger
 )
 
 // NotesFormat is the first ledger format in which the retry of a keyed run takes no record that starts with "!" for an effect.

@@ -8,6 +8,7 @@ Files:
     keys      keyed workflows: mailboxes, state and the order of runs
     guard     a keyed run that has restarted with a new state
     locks     reservations
+    unused    the supplied results that have replaced nothing
 
 It may import _worker and the folders below it, but no adapter. Only ../testing.py imports it.
 """

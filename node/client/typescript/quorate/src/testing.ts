@@ -26,6 +26,7 @@ import type { Duration, Task, TaskState } from "./core/types.js";
 import { MemoryCluster, type MemoryTask, type Spec } from "./memory/cluster.js";
 import { checkRetry, chooseOnNewState, retry, type RetryChoice } from "./memory/retry.js";
 import { continueRollback } from "./memory/undo.js";
+import { unusedResults } from "./memory/unused.js";
 import { isBackoff } from "./steps/history.js";
 import { Attempt, notesFormat } from "./tasks/attempt.js";
 import type { Declaration } from "./tasks/task.js";
@@ -39,7 +40,8 @@ export interface TestOptions {
   signals?: Readonly<Record<string, readonly unknown[]>>;
   /** By the full step name of a question of the task or a descendant. */
   answers?: Readonly<Record<string, unknown>>;
-  /** Replaces children, submitted tasks and undo tasks, by step name or capability, with a result, an Error or a function of the input. */
+  /** Replaces children, submitted tasks and undo tasks, by step name or capability, with a result, an Error or a function of the input.
+   * It replaces no step's function. The app's logger gets a warning about a name that matches neither a child nor a handler of the app. */
   results?: Readonly<Record<string, unknown>>;
   /** How much virtual time may pass. By default every sleep ends and every timeout expires. */
   within?: Duration;
@@ -91,7 +93,10 @@ class Runner<Out> {
   private readonly first: MemoryTask;
   private readonly answers = new Map<string, unknown>();
   private readonly results = new Map<string, unknown>();
+  /** The results that have had their warning. */
+  private readonly warned = new Set<string>();
   private readonly run = {};
+  private hasRunChild = false;
   private epoch = 0;
   private deploys = 0;
 
@@ -170,10 +175,26 @@ class Runner<Out> {
         lastSeq.set(task, task.seq);
         if (!backsOff) runs.set(counted, (runs.get(counted) ?? 0) + 1); // a step's backoffs are finite
         if (runs.get(counted) === maxRuns) throw new Error(`${task.capability} has run ${maxRuns} times; pass within to limit an endless workflow`);
+        this.hasRunChild ||= task.owner !== undefined && this.resultName(task) === undefined;
         void this.perform(task, this.performer(task) as Performer);
       } else if (ended || !(cluster.locks.lend() || cluster.advance(limit))) {
+        this.warnOfUnusedResults();
         return Object.assign(this.run, this.view());
       }
+    }
+  }
+
+  /** A capability of the app gets no warning, because the test may take another branch. */
+  private warnOfUnusedResults(): void {
+    const { app, root } = this;
+    const names = [...this.results.keys()].filter((name) => {
+      const [, action, target] = /^([^:]+):(.+)$/s.exec(name) ?? [];
+      return !this.warned.has(name) && !(target && performerFor(app["performers"], { action, target }));
+    });
+    const hasEnded = root.finished && (!root.keyed || this.hasRunChild); // a key's later message may need the result
+    for (const [name, warning] of unusedResults(names, this.cluster.tasks, hasEnded)) {
+      this.warned.add(name);
+      app["cluster"].warn(warning);
     }
   }
 
@@ -204,9 +225,14 @@ class Runner<Out> {
     return state === "ready" && readyAt <= this.cluster.now;
   }
 
-  private performer(task: MemoryTask): Performer | undefined {
+  /** Returns the name of the supplied result that replaces the task. */
+  private resultName(task: MemoryTask): string | undefined {
     const step = task.owner?.step ?? task.undoStep ?? (task.submitted ? task.capability : undefined);
-    const key = step && [step, task.capability].find((name) => this.results.has(name));
+    return step && [step, task.capability].find((name) => this.results.has(name));
+  }
+
+  private performer(task: MemoryTask): Performer | undefined {
+    const key = this.resultName(task);
     if (!key) return performerFor(this.app["performers"], task.spec);
     const supplied = this.results.get(key);
     return async ({ lease }) => {
