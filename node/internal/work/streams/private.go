@@ -15,11 +15,16 @@ const privateMembers = "!private"
 // privateStep matches the names of the steps in which the SDKs save a tool's state, or a part of it.
 var privateStep = regexp.MustCompile(`(?s)(^|/)(tool/.*/!context(~\d+)?|!part/[^/]+)$`)
 
+// toolNodeStep matches the names of the calls of a Python ToolNode, and of the parts of their results. A worker of
+// version 0.5 marks neither. Up to that version, the parts of a graph's own result have the same names.
+var toolNodeStep = regexp.MustCompile(
+	`(?s)(^|/)graph\.(invoke|stream):[0-9a-f]{16}(~\d+)?/(tool/[\w-]*@[0-9a-f]{20}|(.*/)?!part:[0-9a-f]{16})$`)
+
 // ForTicket returns the event without the state that a framework adapter has saved in its step.
 //
 // The node that serves the ticket calls it, because the replica that has computed the event may run an older release.
 func (e Event) ForTicket() Event {
-	if e.Type != api.StreamEventStep || !bytes.Contains(e.Data, []byte("!")) { // both rules need that character
+	if e.Type != api.StreamEventStep || !bytes.ContainsAny(e.Data, "!@") { // every rule needs one of these characters
 		return e
 	}
 	step := membersOf(e.Data)
@@ -37,7 +42,7 @@ func (e Event) ForTicket() Event {
 
 // publicValue returns the part of a step's value that a ticket may read, and whether that differs from the value.
 func publicValue(name string, value json.RawMessage) (json.RawMessage, bool) {
-	if privateStep.MatchString(name) {
+	if privateStep.MatchString(name) || toolNodeStep.MatchString(name) {
 		return json.RawMessage(`""`), true // a reader that joins the parts of a large value thus skips this one
 	}
 	var paths []string

@@ -1,10 +1,12 @@
 """The worker of test_langgraph_workers. It also runs on released SDKs, and prints each piece of work that it does."""
 
+import random
 import sys
 import threading
+from typing import Annotated, Any
 
 from graph_shop import agent, call
-from langgraph.prebuilt import ToolNode
+from langgraph.prebuilt import InjectedState, ToolNode
 
 import quorate
 from quorate.langgraph import QuorateSaver, durable
@@ -64,6 +66,33 @@ def order(t):
     turns = [[call("reserve", item="tea")], [call("reserve", item="jam")]]
     state = durable(agent(ToolNode([reserve]), turns, saver)).invoke({"messages": ["go"]}, {"configurable": {"thread_id": t.key}})
     return [message.content for message in state["messages"] if message.type == "tool"]
+
+
+@app.task(f"lookup:{target}")
+def lookup(t: quorate.Context) -> None:
+    record = random.Random(0).randbytes(600 << 10).hex()  # a step saves it in two parts
+
+    def read() -> str:
+        """Returns an internal record."""
+        note("read")
+        return record
+
+    def confirm() -> Any:
+        """Waits while the node is unfinished."""
+        return t.ask("ok", "Go on?")
+
+    def check(state: Annotated[dict[str, Any], InjectedState]) -> None:
+        """Notes whether the graph has the whole record."""
+        note("intact" if state["messages"][2].content == record else "damaged")
+
+    graph = durable(agent(ToolNode([read, confirm, check]), [[call("read"), call("confirm")], [call("check")]], saver))
+    graph.invoke({"messages": ["go"]}, {"configurable": {"thread_id": t.key}, "max_concurrency": 1}, output_keys=["items"])
+
+
+@app.task(f"report:{target}")
+def report(t: quorate.Context) -> None:
+    text = random.Random(0).randbytes(600 << 10).hex()
+    durable(agent(ToolNode([]), [], saver)).invoke({"messages": [text]}, {"configurable": {"thread_id": t.key}})
 
 
 app.run()

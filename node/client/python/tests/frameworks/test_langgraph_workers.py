@@ -1,10 +1,14 @@
 """Durable graphs in worker processes. QUORATE_RELEASED_SDKS lists the directories of released SDKs, like PATH."""
 
+import json
 import os
+import ssl
 import subprocess
 import time
+import urllib.request
 import uuid
 from pathlib import Path
+from typing import Any
 
 import checkout
 
@@ -80,3 +84,35 @@ class Workers(checkout.Case):
             worker = self.start()
             handle.answer(question.name, "no")
             self.assertEqual((handle.result(checkout.TIMEOUT), self.kill(worker)), (["tea yes", "jam no"], []), sdk)
+
+    def read_by_ticket(self, handle: quorate.Handle[Any]) -> dict[str, Any]:
+        """Returns the values of a finished task's steps."""
+        context = ssl.create_default_context(cadata=os.environ.get("QUORATE_TLS_CA"))
+        with urllib.request.urlopen(handle.ticket().url, timeout=checkout.TIMEOUT, context=context) as response:
+            events = [json.loads(line[6:]) for line in response if line.startswith(b"data: ")]
+        return {event["name"]: event.get("value") for event in events if "name" in event}
+
+    def test_a_large_tool_result_outlasts_an_upgrade_and_no_ticket_reads_it(self) -> None:
+        paths = os.environ["QUORATE_RELEASED_SDKS"].split(os.pathsep)
+        sdks = [sdk for sdk in paths if Path(sdk, "quorate/_adapters/langgraph/tools.py").exists()]
+        for first, second in (None, None), *((sdk, None) for sdk in sdks), *((None, sdk) for sdk in sdks):
+            with self.subTest(first=first, second=second):
+                worker = self.start(first)
+                handle = quorate.App().remote(f"lookup:{self.target}").submit()
+                question = self.question(handle)
+                self.assertEqual(self.kill(worker), ["read"])
+
+                worker = self.start(second)
+                handle.answer(question.name, "yes")
+                handle.result(checkout.TIMEOUT)
+                self.assertEqual(self.kill(worker), ["intact"])
+                shown = [len(json.dumps(value)) for name, value in self.read_by_ticket(handle).items() if "/tool/" in name]
+                self.assertEqual(shown, [2] * 4, "three calls and one part must be empty")
+
+    def test_a_ticket_reads_a_large_result_of_a_graph(self) -> None:
+        self.start()
+        handle = quorate.App().remote(f"report:{self.target}").submit()
+        handle.result(checkout.TIMEOUT)
+        saved = {step.name: step.value for step in handle.steps()}
+        self.assertEqual(len(saved), 3, "the call, its start and one part")
+        self.assertTrue(self.read_by_ticket(handle) == saved)

@@ -11,7 +11,9 @@ from ..._steps.steps import Steps
 
 PART_CHARS = 512 << 10  # a step holds at most 1 MiB
 DIGEST_CHARS = 16
-PART_SUFFIX_BYTES = len("/!part:") + DIGEST_CHARS  # that a part adds to the name of its step
+PRIVATE_PART = "part/"  # a stream ticket reads neither these nor the steps !part:HASH of earlier versions
+PUBLIC_PART = "rest:"
+PART_SUFFIX_BYTES = len(f"/!{PRIVATE_PART}") + DIGEST_CHARS  # that a part adds to the name of its step
 _RECORDS = ("StateSnapshot", "PregelTask", "GraphOutput")  # of langgraph.types
 _TYPE = "__quorate_type__"
 
@@ -37,17 +39,17 @@ class Records:
             return sorted(name for name in self._store.known if name.startswith(prefix))
 
     async def dump(self, value: object) -> list[str]:
-        return await self.split(*self.encode(value))
+        return await self.split(*self.encode(value), PUBLIC_PART)
 
     def encode(self, value: object) -> tuple[str, str]:
         """Returns the serializer's format and the text."""
         kind, data = self._serde.dumps_typed(_pack(value))
         return kind, base64.b64encode(zlib.compress(data)).decode()
 
-    async def split(self, kind: str, text: str) -> list[str]:
+    async def split(self, kind: str, text: str, prefix: str) -> list[str]:
         """Saves all parts of the text but the first, and returns the argument for load."""
         first, *rest = (text[at : at + PART_CHARS] for at in range(0, len(text), PART_CHARS))
-        return [kind, first, *[await self._save(f"part:{digest(part)}", part) for part in rest]]
+        return [kind, first, *[await self._save(prefix + digest(part), part) for part in rest]]
 
     def load(self, saved: list[str]) -> Any:
         kind, first, *rest = saved

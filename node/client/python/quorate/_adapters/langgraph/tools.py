@@ -31,7 +31,7 @@ from ..._steps.history import Json
 from ..._steps.middleware import around_step
 from ..._steps.operations import MAX_NAME_BYTES, MAX_STEPS
 from ..._steps.steps import Steps
-from .records import PART_SUFFIX_BYTES, Records, digest
+from .records import PART_SUFFIX_BYTES, PRIVATE_PART, Records, digest
 from .state import GraphState
 
 MAX_EAGER_STEPS = 1000  # of a task's tool calls
@@ -149,7 +149,8 @@ class Tools:
                 return
             self._count += 1
             self._bytes += size
-        value = {"result": await self.records.split(result.kind, result.text), "size": size, **result.fields}
+        value = {"result": await self.records.split(result.kind, result.text, PRIVATE_PART), "size": size, **result.fields}
+        value["!private"] = list(value)  # from a stream ticket, because the graph may leave the result out of its output
         operations = self.steps.operations
         request = operations.request(result.frame, value=value, took_seconds=time.monotonic() - result.began)
         await operations.join(self._store.save([request])[0])
