@@ -26,6 +26,7 @@ from langgraph.checkpoint.base import (
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
 from ._adapters.langgraph.calls import CALL_LABEL, DurableGraph, context_of, running_call
+from ._adapters.langgraph.interrupts import INTERRUPT, note_interrupt
 from ._adapters.langgraph.nodes import copy_as, durable_nodes
 from ._adapters.langgraph.retries import latest_change, require_changes
 from ._adapters.langgraph.segment import Store
@@ -283,6 +284,8 @@ def _dump_writes(
 ) -> list[Json]:
     if not (checkpoint_id := _fields(config).get("checkpoint_id")):
         raise ValueError("configurable.checkpoint_id is missing; writes belong to a checkpoint")
+    if any(channel == INTERRUPT for channel, _ in writes):
+        note_interrupt(task)
     draft = Draft()
     stored = [(WRITES_IDX_MAP.get(channel, i), channel, _dump(serde, draft, value)) for i, (channel, value) in enumerate(writes)]
     body = {"task": task, "path": path, "writes": stored, "call": running_call.get(), **latest_change(running_call.get())}

@@ -60,6 +60,9 @@ class Frame:
         self.is_stray: bool = bool(parent and parent.is_stray)  # it runs on a thread of unknown origin
         self.outage_wait: float | None = parent.outage_wait if parent else None  # of the nearest step that has the option
         self.rename_question: Callable[[Frame], str] | None = parent.rename_question if parent else None
+        # Called under the lock with each operation inside this one.
+        self.on_operation: Callable[[Frame], object] | None = parent.on_operation if parent else None
+        self.has_keys = False  # all its children have idempotency keys
         self.has_inner = False
         self.claimed: list[str] | None = None  # if set, collects the names of the inner operations that share its Names
         self.checkpoint_owner = ""  # if set, the step whose checkpoint it uses instead of its own

@@ -86,6 +86,8 @@ class Operations:
             if not parent and origin() is not self._attempt:
                 self._admit_stray(frame)
             self._claim(frame, identity, items)
+            if frame.on_operation:
+                frame.on_operation(frame)
             names.active.add(written)
             names.last_use[written] = frame.point = point
             self._advance(frame, point)

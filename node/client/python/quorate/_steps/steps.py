@@ -423,10 +423,11 @@ class Steps:
         return {"task": spec, "detached": options.get("detached", False), "fingerprint": fingerprint}
 
     async def _open_children(self, frame: Frame, task: Task[Any, Any], children: list[Json], undo: Sequence[Json] = ()) -> None:
+        frame.has_keys = all("idempotency_key" in child["task"] for child in children)
         if "guarantee" in task._terms:
             with self._store.lock:
                 self._effects.update(frame.steps)
-            if any("idempotency_key" not in child["task"] for child in children):
+            if not frame.has_keys:
                 task._warn_about_missing_key()
         before = {name: self._store.known.get(name, {}) for name in frame.steps}
         new = [

@@ -40,6 +40,7 @@ import {
   type SerializerProtocol, TASKS, WRITES_IDX_MAP,
 } from "@langchain/langgraph-checkpoint";
 import { callLabel, makeDurable, runningCall } from "./adapters/langgraph/calls.js";
+import { interruptChannel, noteInterrupt } from "./adapters/langgraph/interrupts.js";
 import { type LatestChange, latestChange, requireChanges } from "./adapters/langgraph/retries.js";
 import { findTasks, type Store } from "./adapters/langgraph/segment.js";
 import { type Blob, Draft, type Found, Thread, threadAction } from "./adapters/langgraph/thread.js";
@@ -162,6 +163,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
     const thread = this.#thread(config.configurable?.thread_id);
     const { checkpoint_ns: ns = "", checkpoint_id: id } = config.configurable ?? {};
     if (!id) throw new TypeError("configurable.checkpoint_id is missing; writes belong to a checkpoint");
+    if (writes.some(([channel]) => channel === interruptChannel)) noteInterrupt(taskId);
     const draft = new Draft();
     const values = await this.#dump(draft, writes.map(([, value]) => value));
     const index = (channel: string, i: number): number => Object.hasOwn(WRITES_IDX_MAP, channel) ? WRITES_IDX_MAP[channel] : i;

@@ -30,6 +30,7 @@ from ..._steps.identity import Identity
 from ..._steps.steps import Steps
 from ..._steps.tool_state.option import require_no_tool_state
 from ..._tasks.attempt import current
+from .interrupts import watching_operations
 from .records import PART_CHARS as PART_CHARS
 from .records import Records, digest
 from .retries import identify_task, watching_thread
@@ -130,7 +131,10 @@ class _Call:
             if self._graph._quorate_tool_state is not None:
                 await identify_task(steps)
             try:
-                with watching_thread(steps, digest(str(self._fields["thread_id"])), self._graph._quorate_tool_state is not None):
+                with (
+                    watching_thread(steps, digest(str(self._fields["thread_id"])), self._graph._quorate_tool_state is not None),
+                    watching_operations(steps),
+                ):
                     return {"result": await records.dump(await self._try(steps, records, tool_state))}
             except GraphRecursionError as error:  # another try would get a new recursion limit
                 return {"recursion": str(error)}

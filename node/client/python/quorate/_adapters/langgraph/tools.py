@@ -15,6 +15,7 @@ import functools
 import json
 import re
 import time
+import weakref
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -27,7 +28,7 @@ from ..._core.config import log
 from ..._core.frames import Frame
 from ..._errors import Cancelled
 from ..._introspection.langgraph_members import Chunks, Positions, noting_chunks
-from ..._steps.history import Json
+from ..._steps.history import Json, Names
 from ..._steps.middleware import around_step
 from ..._steps.operations import MAX_NAME_BYTES, MAX_STEPS
 from ..._steps.steps import Steps
@@ -39,6 +40,13 @@ MAX_EAGER_BYTES = 4 << 20
 MAX_SAVED_BYTES = 16 << 20  # with the results that are saved after an error
 MAX_ID_CHARS = 32  # of a call's ID in its step's name
 _STEP = re.compile(r"(?P<graph>.*)/(?P<call>tool/[\w-]*@(?P<node>[0-9a-f]{12})[0-9a-f]{8})")
+LOSS_WARNING = (
+    "step %r of task %s is replayed without tool_state, so any change that the tool has made outside the graph's state is lost; "
+    "pass that data as in durable(graph, tool_state=cart), or pass tool_state={} if the tools change nothing"
+)
+
+# The calls that one run of a handler or of a step's function has made itself. It still has their changes.
+_performed: weakref.WeakKeyDictionary[Names, set[str]] = weakref.WeakKeyDictionary()
 
 running_tools: contextvars.ContextVar["Tools | None"] = contextvars.ContextVar("quorate_graph_tools", default=None)
 running_node: contextvars.ContextVar["NodeRun | None"] = contextvars.ContextVar("quorate_tool_node", default=None)
@@ -100,6 +108,7 @@ class Tools:
         self._finished: dict[str, dict[str, str]] | None = None  # full names, by the node's digest and the call's name
         self._count = 0
         self._bytes = 0
+        self._performed = _performed.setdefault(frame.names, set())
 
     def pass_finished_calls(self) -> None:
         """Covers the calls that the graph's checkpoint skips."""
@@ -114,6 +123,14 @@ class Tools:
             for step in name, *history.known[name]["value"]["claimed"]:
                 self.steps.operations.current_names()._take(step)
                 history.pass_by(step, *history.below.get(step, ()))
+
+    def warn_about_lost_changes(self, replayed: str) -> None:
+        warnings = self.steps._attempt.handler_warnings
+        with self._store.lock:
+            if self.state or replayed in self._performed or LOSS_WARNING in warnings:
+                return
+            warnings.add(LOSS_WARNING)
+        log.warning(LOSS_WARNING, replayed, self.steps._attempt.id)
 
     def finished(self, node: str) -> dict[str, str]:
         with self._store.lock:
@@ -158,6 +175,7 @@ class Tools:
         assert match
         with self._store.lock:
             self.finished(match["node"])[match["call"]] = result.frame.name
+            self._performed.add(result.frame.name)
 
     async def note_error(self, superstep: _Superstep) -> None:
         with self._store.lock:
@@ -247,6 +265,7 @@ class NodeRun:
     def _replay(self, name: str) -> Any:
         value = self._store.known[name]["value"]
         self._tools.pass_call(name)
+        self._tools.warn_about_lost_changes(name)
         with around_step(self._steps._attempt, name, "value", 1, replayed=True):
             self._positions.repeat_interrupts(value["positions"])
             output, chunks = self._tools.records.load(value["result"])

@@ -17,6 +17,14 @@ export interface StepCode {
   item?: unknown;
 }
 
+/** Tells a framework's adapter about the steps of a frame, and about those inside them. */
+export interface StepObserver {
+  /** It is called in the async context of the operation's caller. */
+  noteStep(step: string): void;
+  /** The step's child has an idempotency key. */
+  noteKey(step: string): void;
+}
+
 interface Table {
   /** Those of the claimed steps that have one. */
   fingerprints: Map<string, string>;
@@ -37,6 +45,7 @@ export class Frame {
   abortSignal?: AbortSignal;
   /** Tells a framework's adapter that the code has started an operation of its own. */
   onOperation?: () => void;
+  observer?: StepObserver;
   code?: StepCode;
   /** An adapter's check of the function's result. Its error counts as the function's. */
   checkResult?: (result: unknown) => void;
@@ -64,6 +73,7 @@ export class Frame {
     this.expiry = parent?.expiry;
     this.outageWaitMs = (parent ?? attempt).outageWaitMs;
     this.map = parent?.map;
+    this.observer = parent?.observer;
   }
 
   get journal(): Journal {
@@ -162,6 +172,7 @@ export class Frame {
     if (/[\p{Cc}\p{Cs}]/u.test(full)) throw this.journal.fail(`the step name ${JSON.stringify(full)} contains a control character or invalid Unicode`);
     if (identity.startsWith(tag) && !identity.includes("\n")) this.tables?.fingerprints.set(full, identity); // not the text of a question
     this.stepCount++;
+    this.observer?.noteStep(full);
     this.attempt.locks?.noteOperation(!isPublish(full));
     const { failures, requests } = this.journal;
     failures.begin(full);

@@ -266,6 +266,7 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
   const { journal, attempt } = frame;
   if (undo && !attempt.protocol3) return awaitUpgrade(frame);
   const missing = names.flatMap((name, i) => {
+    if (children[i].task.idempotency_key) frame.observer?.noteKey(name);
     if (journal.kept(name, "child") && journal.history.reach(name, children[i].fingerprint)) return [];
     const before = journal.get(name)?.fingerprint;
     return { name, before, fingerprint: children[i].fingerprint, request: JSON.stringify({ ...frame.identify(name), ...children[i] }) };

@@ -20,6 +20,7 @@ import type { Frame } from "../../steps/frame.js";
 import { digest, kept, save } from "../../steps/saved-calls.js";
 import { restoreFinishedTools } from "../../steps/tool-state/restore.js";
 import { callingRoot, callSignal } from "../common/calls.js";
+import { watchingSteps } from "./interrupts.js";
 import { watchingThread } from "./retries.js";
 
 export const callLabel = "quorate_call";
@@ -67,14 +68,14 @@ class Call {
   async asStep(): Promise<unknown> {
     if (this.fields.thread_id === undefined) throw new PermanentError("the graph has no thread ID; pass { configurable: { thread_id: t.key } }");
     if (this.config.encoding) throw new PermanentError("a durable graph does not encode its stream; omit the option encoding");
-    const { GraphRecursionError } = await import("@langchain/langgraph"); // the checkpointer alone does not need this package
+    const { getConfig, GraphRecursionError } = await import("@langchain/langgraph"); // the checkpointer alone does not need this package
     const thread = digest(String(this.fields.thread_id)).slice(0, 16);
     const name = `graph.${this.method}:${thread}`;
     const saved = await this.root.attempt.context!.step(name, async (): Promise<{ records: string[]; recursion?: string }> => {
       const frame = frameOf(this.root);
       restoreFinishedTools(frame);
       try {
-        const result = await watchingThread(frame, thread, () => this.tryOnce(frame));
+        const result = await watchingThread(frame, thread, () => watchingSteps(frame, getConfig, () => this.tryOnce(frame)));
         if (this.method !== "stream") return { records: [await this.keep(frame, "result", result)] };
         const inside = frame.journal.history.inside(frame.prefix.slice(0, -1)).map((step) => step.name);
         return { records: inside.filter((each) => each.startsWith(`${frame.prefix}!chunks:`)).sort() };
