@@ -46,6 +46,10 @@ func TestReleasedBackupContinuesDurableWork(t *testing.T) {
 		tools := startToolServer(t)
 		checkFormat7WorkContinues(restoreReleasedBackup(t, "fe046e8f", false, tools.receiveCalls), tools)
 	})
+	t.Run("356e1cfd", func(t *testing.T) {
+		tools := startToolServer(t)
+		checkFormat8WorkContinues(restoreReleasedBackup(t, "356e1cfd", false, tools.receiveCalls), tools)
+	})
 }
 
 func restoreReleasedBackup(t *testing.T, release string, paused bool, changes ...func(*node.Config)) *realtime.SecureCluster {

@@ -180,30 +180,42 @@ func (f *servedFleet) checkPromiseIsOpen() {
 	}
 }
 
-// finishUploads starts the stored site and its link.
-func (f *servedFleet) finishUploads() {
-	t, hub := f.cluster.T, f.cluster.Admin
+// startStoredSite starts a site of the archive, and a link that sends its store:* tasks.
+func (f *servedFleet) startStoredSite(name string) (site *client.Client, stop func()) {
+	t := f.cluster.T
 	quiet := slog.New(slog.DiscardHandler)
-	device, err := node.Open(node.Config{DataDir: filepath.Join(f.cluster.Dir, "booth"), NoListen: true, Logger: quiet})
-	f.must(err)
-	defer func() { f.must(device.Close()) }()
-	f.must(device.AwaitReady(f.ctx))
-	site, err := device.Client(client.Config{})
-	f.must(err)
-	defer site.Close()
-	file, err := link.ReadFile(filepath.Join(f.cluster.Dir, "booth.link"))
+	file, err := link.ReadFile(filepath.Join(f.cluster.Dir, name+".link"))
 	f.must(err)
 	file.Addresses = []string{"https://" + f.cluster.Nodes[0].APIAddr()}
-
+	device, err := node.Open(node.Config{DataDir: filepath.Join(f.cluster.Dir, name), NoListen: true, Logger: quiet})
+	f.must(err)
+	err = device.AwaitReady(f.ctx)
+	if err == nil {
+		site, err = device.Client(client.Config{})
+	}
+	if err != nil {
+		t.Fatal(errors.Join(err, device.Close()))
+	}
 	ctx, cancel := context.WithCancel(f.ctx)
 	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
 	running.Go(func() {
 		if err := link.Run(ctx, link.Config{Site: site, File: file, Send: []string{"store:*"}, Logger: quiet}); err != nil {
 			t.Error(err)
 		}
 	})
+	return site, func() {
+		cancel()
+		running.Wait()
+		site.Close()
+		f.must(device.Close())
+	}
+}
+
+// finishUploads starts the stored site and its link.
+func (f *servedFleet) finishUploads() {
+	t, hub, ctx := f.cluster.T, f.cluster.Admin, f.ctx
+	site, stop := f.startStoredSite("booth")
+	defer stop()
 	copies := api.TaskFilter{FleetID: "booth", Action: "store"}
 	for _, x := range f.list(copies) {
 		if x.State == "failed" {
@@ -211,7 +223,7 @@ func (f *servedFleet) finishUploads() {
 			f.must(err)
 		}
 	}
-	_, err = site.ResumeTasks(ctx, api.Pause{Capability: "store:sale"})
+	_, err := site.ResumeTasks(ctx, api.Pause{Capability: "store:sale"})
 	f.must(err)
 	want := map[string]string{"reopened": `"stored reopened"`, "failed": `"new failed"`, "paused": `"new paused"`}
 	f.cluster.Eventually("the uploads complete", func() error { return checkResults(ctx, site, want) })

@@ -39,6 +39,10 @@ func TestReleasedSecureDataOpens(t *testing.T) {
 		tools := startToolServer(t)
 		checkFormat7WorkContinues(openSecureData(t, "fe046e8f", 3, tools.receiveCalls), tools)
 	})
+	t.Run("356e1cfd", func(t *testing.T) {
+		tools := startToolServer(t)
+		checkFormat8WorkContinues(openSecureData(t, "356e1cfd", 3, tools.receiveCalls), tools)
+	})
 }
 
 // openSecureData opens a release's archive. Only one may be open at a time: all have the same cluster
@@ -117,13 +121,18 @@ func checkReplicasAgree(c *realtime.SecureCluster) {
 	})
 }
 
-// asked returns the response of node i to a request on its admin socket.
-func asked(c *realtime.SecureCluster, i int, path string) (answer any) {
-	c.T.Helper()
+// socketClient returns a client that connects to the admin socket of node i.
+func socketClient(c *realtime.SecureCluster, i int) *http.Client {
 	tr := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return socket.Dial(ctx, filepath.Join(realtime.ConfigOf(c.Nodes[i]).DataDir, realtime.AdminSocket))
 	}}
-	resp, err := (&http.Client{Transport: tr}).Get("http://localhost" + path)
+	return &http.Client{Transport: tr}
+}
+
+// asked returns the response of node i to a request on its admin socket.
+func asked(c *realtime.SecureCluster, i int, path string) (answer any) {
+	c.T.Helper()
+	resp, err := socketClient(c, i).Get("http://localhost" + path)
 	if err != nil {
 		c.T.Fatal(err)
 	}
@@ -179,7 +188,7 @@ func checkSecureDataIsUsable(c *realtime.SecureCluster, token string) {
 	t, ctx := c.T, c.T.Context()
 	t.Helper()
 	c.Admin = c.Socket(0)
-	page, err := c.Admin.Tasks(ctx, api.TaskFilter{Limit: 100})
+	page, err := c.Admin.Tasks(ctx, api.TaskFilter{FleetID: "default", Limit: 100})
 	if err != nil {
 		t.Fatal(err)
 	}
