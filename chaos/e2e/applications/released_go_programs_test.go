@@ -10,29 +10,29 @@ import (
 )
 
 // goProgramReleases are the commits of the first columns of goProgramResults. The last column is the current SDK.
-var goProgramReleases = []string{"b5ab321a", "7b2c5663", "fe046e8f"}
+var goProgramReleases = []string{"b5ab321a", "7b2c5663", "fe046e8f", "356e1cfd"}
 
 // goProgramResults has the workflows of testdata/compatible. A number counts submitted jobs, items or calls.
-var goProgramResults = map[string][4]string{
-	"timeout-fallback":    {"cached", "failed", "cached", "cached"},
-	"own-sentinel":        {"false", "true", "true", "true"},
-	"failed-job":          {"rendered", "failed", "rendered", "rendered"},
-	"failed-job-alert":    {"3", "failed", "2", "2"},
-	"failed-job-in-step":  {"rendered", "failed", "rendered", "rendered"},
-	"failed-job-in-batch": {"4", "failed", "3", "3"},
-	"cancelled-job":       {"2", "1", "2", "2"},
-	"caught-job":          {"rendered", "fallback", "fallback", "fallback"},
-	"job-before-wait":     {"2", "1", "1", "1"},
-	"reminder":            {"yes in round 0", "yes in round 0", "yes in round 1", "yes in round 1"},
-	"late-signal":         {"no reply", "no reply", "no reply, unread signal", "no reply, unread signal"},
-	"signal-next-attempt": {"yes", "yes", "yes", "yes"},
-	"two-checkpoints":     {"3", "3", "3", "3"},
-	"passed-cursor":       {"3", "3", "3", "3"},
-	"long-reminder":       {"yes", "yes", "yes", "yes"},
-	"handler-checkpoint":  {"2 items up to 3", "2 items up to 3", "2 items up to 3", "2 items up to 3"},
-	"plain-400":           {"3", "3", "3", "3"},
-	"oversized":           {"3", "3", "1", "1"},
-	"cut-stream":          {"text", "text", "text", "text"},
+var goProgramResults = map[string][5]string{
+	"timeout-fallback":    {"cached", "failed", "cached", "cached", "cached"},
+	"own-sentinel":        {"false", "true", "true", "true", "true"},
+	"failed-job":          {"rendered", "failed", "rendered", "rendered", "rendered"},
+	"failed-job-alert":    {"3", "failed", "2", "2", "2"},
+	"failed-job-in-step":  {"rendered", "failed", "rendered", "rendered", "rendered"},
+	"failed-job-in-batch": {"4", "failed", "3", "3", "3"},
+	"cancelled-job":       {"2", "1", "2", "2", "2"},
+	"caught-job":          {"rendered", "fallback", "fallback", "fallback", "fallback"},
+	"job-before-wait":     {"2", "1", "1", "1", "1"},
+	"reminder":            {"yes in round 0", "yes in round 0", "yes in round 1", "yes in round 1", "yes in round 1"},
+	"late-signal":         {"no reply", "no reply", "no reply, unread signal", "no reply, unread signal", "no reply, unread signal"},
+	"signal-next-attempt": {"yes", "yes", "yes", "yes", "yes"},
+	"two-checkpoints":     {"3", "3", "3", "3", "3"},
+	"passed-cursor":       {"3", "3", "3", "3", "3"},
+	"long-reminder":       {"yes", "yes", "yes", "yes", "yes"},
+	"handler-checkpoint":  {"2 items up to 3", "2 items up to 3", "2 items up to 3", "2 items up to 3", "2 items up to 3"},
+	"plain-400":           {"3", "3", "3", "3", "3"},
+	"oversized":           {"3", "3", "1", "1", "1"},
+	"cut-stream":          {"text", "text", "text", "text", "text"},
 }
 
 // TestReleasedGoPrograms shows each result in which the current Go SDK differs from a released one.

@@ -3,7 +3,7 @@
 import { setTimeout as timer } from "node:timers/promises";
 
 export const beforeFormat7 = ["b5ab321a", "7b2c5663"];
-export const releases = [...beforeFormat7, "fe046e8f"];
+export const releases = [...beforeFormat7, "fe046e8f", "356e1cfd"];
 export const programs = [];
 
 /** `declare` gets `app`, `task`, which declares another task, and `send`, which signals the running one. It returns the handler. */

@@ -17,11 +17,11 @@ async function importRelease(commit) {
   try {
     const input = execFileSync("git", ["archive", commit], { cwd: new URL("../..", import.meta.url), maxBuffer: Infinity });
     execFileSync("tar", ["-x", "-C", dir], { input });
-    for (const name of readdirSync(join(dir, "src")).filter((each) => each.endsWith(".ts"))) {
+    for (const name of readdirSync(join(dir, "src"), { recursive: true }).filter((each) => each.endsWith(".ts"))) {
       const source = readFileSync(join(dir, "src", name), "utf8");
-      writeFileSync(join(dir, name.replace(/ts$/, "js")), ts.transpile(source, { target: "es2022", module: "es2022" }));
+      writeFileSync(join(dir, "src", name.replace(/ts$/, "js")), ts.transpile(source, { target: "es2022", module: "es2022" }));
     }
-    return await import(pathToFileURL(join(dir, "index.js")));
+    return await import(pathToFileURL(join(dir, "src", "index.js")));
   } finally {
     rmSync(dir, { recursive: true });
   }
