@@ -2,7 +2,6 @@
 
 import json
 import os
-import ssl
 import subprocess
 import time
 import urllib.request
@@ -87,8 +86,9 @@ class Workers(checkout.Case):
 
     def read_by_ticket(self, handle: quorate.Handle[Any]) -> dict[str, Any]:
         """Returns the values of a finished task's steps."""
-        context = ssl.create_default_context(cadata=os.environ.get("QUORATE_TLS_CA"))
-        with urllib.request.urlopen(handle.ticket().url, timeout=checkout.TIMEOUT, context=context) as response:
+        url = handle.ticket().url
+        context = handle._link.cluster.trust.for_clients()  # QUORATE_TLS_CA may be a fingerprint, which urllib cannot use
+        with urllib.request.urlopen(url, timeout=checkout.TIMEOUT, context=context) as response:
             events = [json.loads(line[6:]) for line in response if line.startswith(b"data: ")]
         return {event["name"]: event.get("value") for event in events if "name" in event}
 
