@@ -79,7 +79,7 @@ e2e-short: e2e
 
 STATICCHECK ?= honnef.co/go/tools/cmd/staticcheck@v0.8.2
 # Every Go module of the repository. `make lint MODULES=.` checks only the main one.
-MODULES ?= $(patsubst %/go.mod,%,$(addprefix ./,$(shell git ls-files '*go.mod' ':!*/testdata/*')))
+MODULES ?= . $(patsubst %/go.mod,./%,$(shell .ci/files '*/go.mod' ':!*/testdata/*' | xargs -0))
 lint:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go' | grep -v /testdata/)); \
 	if [ -n "$$unformatted" ]; then echo "gofmt would change:"; echo "$$unformatted"; exit 1; fi

@@ -77,14 +77,23 @@ func anchorOf(heading string) string {
 	}, heading)
 }
 
+// withoutFolder removes a topic's folder if the page is in it. Other words with a slash, such as coding/agents, are
+// left for the search.
+func withoutFolder(pages fs.FS, topic string) string {
+	dir, rest, _ := strings.Cut(topic, "/")
+	name, _, _ := strings.Cut(strings.Replace(rest, "#", "/", 1), "/")
+	if _, err := fs.Stat(pages, dir+"/"+strings.TrimSuffix(name, ".md")+".md"); err != nil {
+		return topic
+	}
+	return rest
+}
+
 // lookup returns the Markdown of PAGE, or of PAGE/ANCHOR with its subsections, or "". It also accepts
 // the target of a Markdown link, with or without the page's folder.
 func lookup(pages fs.FS, topic string) string {
-	topic = strings.TrimPrefix(topic, "docs/")
-	for _, dir := range folders {
-		topic = strings.TrimPrefix(topic, dir)
-	}
-	name, anchor, _ := strings.Cut(strings.Replace(topic, "#", "/", 1), "/")
+	topic = strings.TrimPrefix(strings.TrimPrefix(topic, "docs/"), "reference/")
+	topic = strings.Replace(withoutFolder(pages, topic), "#", "/", 1)
+	name, anchor, _ := strings.Cut(topic, "/")
 	name = strings.TrimSuffix(name, ".md")
 	if successor, moved := movedSections[name+"/"+anchor]; moved {
 		return lookup(pages, successor)

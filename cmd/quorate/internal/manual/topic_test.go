@@ -72,13 +72,15 @@ func TestIndexListsEveryPageOnce(t *testing.T) {
 
 func TestLookup(t *testing.T) {
 	const page = "# Page\n## One\n```\n## Two\n```\n### Part\n## Two\ntext\n## Two\nagain\n"
-	pages := fstest.MapFS{"reference/p.md": {Data: []byte(page)}}
+	pages := fstest.MapFS{"reference/p.md": {Data: []byte(page)}, "develop/q.md": {Data: []byte(page)}}
 	for topic, want := range map[string]string{
 		"p":                  page,
 		"p/one":              "# One\n```\n## Two\n```\n# Part\n",
 		"p/part":             "# Part\n",
 		"reference/p.md#two": "# Two\ntext\n",
 		"p/two-1":            "# Two\nagain\n",
+		"develop/q.md#two":   "# Two\ntext\n",
+		"coding/q":           "",
 		"p/on":               "",
 		"../p":               "",
 	} {
