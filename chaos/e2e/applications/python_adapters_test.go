@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 )
 
 // conda-forge cannot install LangGraph beside openai-agents.
@@ -35,6 +36,33 @@ func TestPythonLangGraph(t *testing.T) {
 	}
 	t.Parallel()
 	runAdapterTests(t, *langGraphPython, "test_langgraph*.py", "LANGSMITH_TRACING=false", releasedPythonSDKs(t))
+}
+
+// TestPythonToolWaits runs programs whose tool calls the proxy refuses. Their tests set budgets and approve calls.
+func TestPythonToolWaits(t *testing.T) {
+	t.Parallel()
+	suites := []struct {
+		name, python string
+		modules      []string
+	}{
+		{"locks", *frameworkPython, []string{"test_tool_locks"}},
+		{"agents", *frameworkPython, []string{"test_tool_waits_agents", "test_tool_waits_guide"}},
+		{"langgraph", *langGraphPython, []string{"test_tool_waits_langgraph"}},
+	}
+	for _, suite := range suites {
+		t.Run(suite.name, func(t *testing.T) {
+			if suite.python == "" {
+				t.Skip("needs -python PATH and -langgraph-python PATH") // the python stage of CI installs the packages
+			}
+			t.Parallel()
+			binary := currentBinary(t)
+			c := startClusterOf(t, binary)
+			admin, err := c.admin.CreateToken(t.Context(), api.NewToken{Name: "tests", Roles: []string{"admin"}})
+			must(t, err)
+			env := append(c.environment(t, "default"), "QUORATE_BINARY="+binary, "QUORATE_ADMIN_TOKEN="+admin.Token, "LANGSMITH_TRACING=false")
+			run(t, pythonTests+"/frameworks", env, append([]string{suite.python, "-m", "unittest"}, suite.modules...)...)
+		})
+	}
 }
 
 // releasedPythonSDKs returns the variable that lists the directories of the released SDKs with adapters.

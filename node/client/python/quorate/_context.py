@@ -17,7 +17,7 @@ from ._core import codec as _codec
 from ._core import round_trip as _round_trip
 from ._core.blocking import drive
 from ._core.caller import calling_attempt, origin
-from ._core.frames import Frame, enclosing, expiries
+from ._core.frames import Frame, enclosing, expiries, is_unwinding
 from ._core.options import Duration, seconds
 from ._errors import PermanentError, QuorateError, ReleaseError, Suspended, UnavailableError
 from ._proxy.settings import Proxy, proxy_of
@@ -117,7 +117,7 @@ class _BaseContext:
         """The reason why the handler must stop, or None. A handler that has seen a reason cannot complete its task."""
         self._attempt.confirm_after_suspend()
         reason = self._attempt.notice()
-        self._attempt.noticed_outside_steps |= reason is not None and enclosing.get() is None
+        self._attempt.noticed_outside_steps |= reason is not None and enclosing.get() is None and not is_unwinding(origin())
         return reason
 
     def check(self) -> None:
@@ -128,7 +128,9 @@ class _BaseContext:
         self._attempt.confirm_after_suspend()
         self._attempt.check()
         caller = origin() if calling_attempt() is self._attempt else None  # a queue's consumer has its starter's context
-        if caller and caller.awaits_tool:  # the client's timeout has passed while other steps finish
+        steps = self._attempt.steps
+        is_held = steps is not None and steps.has_held_call(caller)
+        if caller and (caller.awaits_tool or is_held):  # the client's timeout has passed while other steps finish
             raise Suspended("the task waits for a tool")
 
     def proxy(self, credential: str) -> Proxy:

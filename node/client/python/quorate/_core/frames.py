@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from .._errors import ReleaseError
     from .._introspection.lineage import Point
     from .._steps.history import Names
     from .._tasks.attempt import Attempt
@@ -70,16 +71,29 @@ class Frame:
         self.thread: concurrent.futures.Future[Any] | None = None  # runs its plain function for an async handler
         self.tries = 0  # calls of its function
         self.signal = ""  # the signal whose number it has taken
+        self.has_returned = False  # its function has returned a value
         self.ended = False
         self.blocked = 0  # unfinished waits in it and in the operations inside it
         self.on_block: Callable[[], object] | None = None  # called under the lock when such a wait begins
         self.awaits_tool = False  # a tool call of its own function has ended the attempt
         self.interrupted = False  # its function has seen the stop signal, so its value may be incomplete
+        # Exists while its function runs, and is done if that must end early; see _steps/unwinding.py.
+        self.unwinding: concurrent.futures.Future[None] | None = None
         # One for each enclosing try that has a timeout.
         self.expiries: tuple[concurrent.futures.Future[Any], ...] = parent.expiries if parent else ()
 
     def has_expired(self) -> bool:
         return bool(self.expiries) and any(expiry.done() for expiry in self.expiries)
+
+
+class HeldCall:
+    """A refused tool call that is sent again while steps are busy; see _proxy/tool_waits.py."""
+
+    def __init__(self, release: "ReleaseError") -> None:
+        self.release = release  # ends the attempt, unless the call passes first
+        self.frame: Frame | None = None  # its step, or the step that has started its thread
+        self.pause: concurrent.futures.Future[None] | None = None  # exists between two requests, and is done to end that wait
+        self.ended = promise()
 
 
 enclosing: contextvars.ContextVar[Frame | None] = contextvars.ContextVar("quorate_frame", default=None)
@@ -90,3 +104,17 @@ def expiries() -> tuple[concurrent.futures.Future[Any], ...]:
     """Returns the futures that are done when a try that encloses the caller has timed out."""
     frame = enclosing.get()
     return frame.expiries if frame else ()
+
+
+def unwindings(caller: object) -> list[concurrent.futures.Future[None]]:
+    """Returns the futures that are done when the function of a frame, or of a step around it, must end early."""
+    futures = []
+    while isinstance(caller, Frame):
+        if future := caller.unwinding:
+            futures.append(future)
+        caller = caller.parent
+    return futures
+
+
+def is_unwinding(caller: object) -> bool:
+    return any(future.done() for future in unwindings(caller))

@@ -5,7 +5,7 @@ Files:
     calls            sends one request, with the task API key and the headers that name its task and step
     httpx_transport  the transport behind those HTTP clients, for httpx and httpx2
     mcp_calls        connects each request of a shared MCP session to its caller
-    tool_waits       ends the attempt while a tool call waits for an approval or a limit
+    tool_waits       ends the attempt while a tool call waits for an approval or a limit, and warns if it cannot wait
     tool_resends     repeats a call in place until a limit admits it
 
 It may import _core, _introspection, _transport and _tasks.

@@ -9,8 +9,8 @@ from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 
 from .._core.caller import Source
-from .._core.frames import Frame
-from .._errors import QuorateError
+from .._core.frames import Frame, is_unwinding
+from .._errors import Cancelled, QuorateError, Suspended
 from .._tasks.attempt import Attempt
 from .._transport.cluster import Cluster, Node
 from .._transport.dial import ConnectError
@@ -25,11 +25,38 @@ Caller = Frame | Attempt | None
 
 
 @dataclass(frozen=True)
+class Sender:
+    """Where a call comes from, as far as that decides how it waits."""
+
+    caller: Caller
+    has_known_step: bool  # the caller is the call's own step, and not just the one that has started its thread
+    consumer_error: type[Cancelled] | None = None  # set if the call may run on a queue's consumer; it is also an Exception
+    is_in_client_task: bool = False  # an MCP client sends it from a background task, where an error ends the session
+
+    @property
+    def is_on_consumer(self) -> bool:
+        return self.consumer_error is not None
+
+    def stop_error(self, reason: str) -> Cancelled:
+        """Cancelled alone is no Exception, so it would end a consumer that other steps and tasks still need."""
+        return (self.consumer_error or Suspended)(reason)
+
+
+def waiting_caller(caller: Caller) -> Caller:
+    """A finished step makes no calls. Its context has outlived it on a consumer, which works for the task's other steps."""
+    if not (isinstance(caller, Frame) and caller.attempt) or caller.has_expired():
+        return caller
+    state = caller.attempt.open_steps()._store.known.get(caller.name, {}).get("state")
+    return caller.attempt if caller.has_returned or (caller.ended and state in ("done", "failed")) else caller
+
+
+@dataclass(frozen=True)
 class Route:
     base_url: str
     path: str  # of that URL, on any node
     owner: Link | Attempt  # the app of app.proxy, or the attempt of t.proxy
     step: Frame | None = None  # has called t.proxy
+    is_step_certain: bool = False  # otherwise that step may only have started the calling thread
 
     def caller(self, inferred: Caller, source: Source) -> Caller:
         """Returns the step or attempt that a call belongs to. `inferred` comes from the call's execution context.
@@ -39,10 +66,27 @@ class Route:
         owner = self.owner
         if not isinstance(owner, Attempt):
             return inferred
+        step = self.step if self.step and (not self.step.ended or is_unwinding(self.step)) else None
         other = attempt_of(inferred)
-        if other and (other is owner or self._is_cached(owner, other, source)):
+        if other is owner:
+            return step if step and self._is_job(inferred, source) else inferred
+        if other and self._is_cached(owner, other, source):
             return inferred
-        return self.step if self.step and not self.step.ended else owner
+        return step or owner
+
+    def _is_job(self, inferred: Caller, source: Source) -> bool:
+        """Returns whether the step's client is used on a consumer of the same task, outside any other running step."""
+        if source is Source.SDK or not self.is_step_certain:
+            return False
+        return not isinstance(waiting_caller(inferred), Frame) or (source is Source.THREAD and is_unwinding(inferred))
+
+    def sender(self, inferred: Caller, source: Source, consumer_error: type[Cancelled], is_in_client_task: bool) -> Sender:
+        resolved = self.caller(inferred, source)
+        caller = waiting_caller(resolved)
+        is_job = source is Source.THREAD or resolved is not inferred
+        is_named = caller is self.step and self.is_step_certain and not is_in_client_task
+        has_known_step = isinstance(caller, Frame) and (is_named or not is_job)
+        return Sender(caller, has_known_step, consumer_error if is_job and not is_in_client_task else None, is_in_client_task)
 
     def possible_caller(self, inferred: Caller, source: Source) -> Attempt | None:
         """Returns another task whose prompt a call of the owner may carry, so that the proxy checks its data class too."""

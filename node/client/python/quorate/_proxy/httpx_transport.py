@@ -17,15 +17,16 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 from .._core.caller import Source, origin, origin_source
+from .._core.frames import is_unwinding
 from .._errors import Cancelled
-from .._tasks.attempt import Attempt
+from .._tasks.attempt import YIELDED, Attempt
 from .._transport.dial import NETWORK_ERRORS, ConnectError, describe
 from .._transport.http import Response
 from .._transport.link import start
 from . import mcp_calls as _mcp_calls
-from .calls import Caller, Exchange, Route, attempt_of, note_caller
+from .calls import Caller, Exchange, Route, Sender, attempt_of, note_caller
 from .tool_resends import send_counted, send_until_admitted
-from .tool_waits import WAIT_HEADER, await_tool, block_for_tool, wait_in_headers
+from .tool_waits import WAIT_HEADER, ToolWaiter, await_stop_if_unwinding, wait_in_headers
 
 if TYPE_CHECKING:
     import httpx
@@ -87,31 +88,40 @@ class _Transport:
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         arguments = request.method, self._path(request), self._headers(request), request.read()
-        exchange = self._exchange(request)
-        with _sending(self._package, exchange):
-            response = start(send_until_admitted(exchange, self._caller(), *arguments)).result()
-            if ending := wait_in_headers(response.headers):
-                block_for_tool(self._caller(), ending)
-            return _response(self._package, response, exchange)
+        find_sender = functools.partial(self._sender, *_context(), is_in_client_task=False)
+        exchange = self._exchange(request, find_sender())
+        with _sending(self._package, exchange), ToolWaiter() as waiter:
+            while True:
+                response = start(send_until_admitted(exchange, find_sender().caller, *arguments)).result()
+                ending = wait_in_headers(response.headers)
+                if not (ending and waiter.block(find_sender(), ending)):
+                    return _response(self._package, response, exchange)
+                start(exchange.close()).result()
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         _mcp_calls.track_callers()  # the program may have imported mcp after creating the client
         arguments = request.method, self._path(request), self._headers(request), await request.aread()
-        exchange = self._exchange(request)
-        with _sending(self._package, exchange):
-            call = _mcp_calls.sending.get()
-            if call:
-                sending = send_counted(call, exchange, self._caller(), *arguments)
+        call = _mcp_calls.sending.get()
+        is_in_client_task = not call and "mcp-protocol-version" in request.headers
+        find_sender = functools.partial(self._sender, *_context(), is_in_client_task=is_in_client_task)
+        if call:
+            call.find_sender = find_sender
+        elif is_in_client_task and not _mcp_calls.is_session_message(request.headers, request.content):
+            await await_stop_if_unwinding(find_sender())
+        exchange = self._exchange(request, find_sender())
+        with _sending(self._package, exchange), ToolWaiter() as waiter:
+            if call:  # it waits in its caller's task
+                sending = send_counted(call, exchange, find_sender().caller, *arguments)
                 response, call.must_resend = await asyncio.wrap_future(start(sending))
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
-            else:
-                response = await asyncio.wrap_future(start(send_until_admitted(exchange, self._caller(), *arguments)))
-            if ending := wait_in_headers(response.headers):
-                if call:
-                    call.ending = ending
-                else:
-                    await await_tool(self._caller(), ending)
-            return _response(self._package, response, exchange)
+                call.ending = wait_in_headers(response.headers)
+                return _response(self._package, response, exchange)
+            while True:
+                response = await asyncio.wrap_future(start(send_until_admitted(exchange, find_sender().caller, *arguments)))
+                ending = wait_in_headers(response.headers)
+                if not (ending and await waiter.wait(find_sender(), ending)):
+                    return _response(self._package, response, exchange)
+                await asyncio.wrap_future(start(exchange.close()))
 
     def _path(self, request: httpx.Request) -> str:
         url = str(request.url).partition("#")[0]
@@ -127,24 +137,25 @@ class _Transport:
             headers["X-Quorate-Possible-Caller"] = other.id
         return headers
 
-    def _caller(self) -> Caller:
-        return self._route.caller(*_context())
+    def _sender(self, inferred: Caller, source: Source, is_in_client_task: bool) -> Sender:
+        return self._route.sender(inferred, source, _subclass(self._package.LocalProtocolError, Cancelled), is_in_client_task)
 
-    def _exchange(self, request: httpx.Request) -> Exchange:
+    def _exchange(self, request: httpx.Request, sender: Sender) -> Exchange:
         inferred, source = _context()
         caller = self._route.caller(inferred, source)
         attempt = attempt_of(caller)
-        if call := _mcp_calls.sending.get():
-            call.caller = caller
-            call.is_proxied = True
-        if attempt and attempt.reason() and _mcp_calls.is_session_message(request.headers, request.content):
+        has_stopped = attempt and (attempt.reason() or is_unwinding(caller))
+        if has_stopped and _mcp_calls.is_session_message(request.headers, request.content):
             attempt = None  # a session outlasts the task that has opened it
         if attempt and attempt is not attempt_of(inferred) and (reason := attempt.reason()):
             # Cancelled alone is no Exception, so it would end a consumer that other tasks still need.
             stopped = _subclass(self._package.LocalProtocolError, Cancelled)
             raise stopped(f"this client's task has stopped: {reason}; call t.proxy in each task")
         if attempt:
-            attempt.check()
+            if attempt.reason() or not is_unwinding(origin()):  # a session or a consumer has the context of its starter
+                attempt.check()
+            if is_unwinding(caller):
+                raise sender.stop_error(YIELDED)
             note_caller(attempt, caller)
         cluster = attempt.cluster if attempt else self._route.owner.cluster
         if cluster.in_memory:
@@ -155,7 +166,7 @@ class _Transport:
 def _context() -> tuple[Caller, Source]:
     """Returns the caller that the execution context suggests, and its source."""
     call = _mcp_calls.sending.get()
-    return (call.caller, call.source) if call else (origin(), origin_source())
+    return (call.inferred, call.source) if call else (origin(), origin_source())
 
 
 def _headers(package: ModuleType, request: httpx.Request) -> dict[str, str]:

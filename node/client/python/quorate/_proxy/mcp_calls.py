@@ -18,24 +18,35 @@ from typing import Any
 
 from .._core.caller import Source, origin, origin_source
 from .._core.config import log
+from .._core.frames import Frame
 from .._errors import Cancelled, ReleaseError, describe
 from .._introspection.mcp_client import Hooks, wrap_client
-from .calls import Caller
+from .calls import Caller, Sender, waiting_caller
 from .tool_resends import await_resend
-from .tool_waits import WAIT_META, ToolUnavailableError, await_tool, in_adapter, wait_in_meta
+from .tool_waits import WAIT_META, ToolUnavailableError, ToolWaiter, in_adapter, wait_in_meta
 
 CONNECTION_CLOSED = -32000
 
 
 @dataclass(eq=False)
 class Call:
-    caller: Caller
-    source: Source  # of the caller
-    is_proxied: bool = False
+    inferred: Caller
+    source: Source  # of that caller
+    find_sender: Callable[[], Sender] | None = None  # set by the proxy's transport
     ending: ReleaseError | None = None  # of the attempt, if the proxy has asked the task to wait
     has_lost_session: bool = False
     must_resend: bool = False  # a limit has refused the request, and the caller waits in place
     error: BaseException | None = None
+
+    @property
+    def is_proxied(self) -> bool:
+        return self.find_sender is not None
+
+    def sender(self) -> Sender:
+        if self.find_sender:
+            return self.find_sender()
+        caller = waiting_caller(self.inferred)
+        return Sender(caller, has_known_step=isinstance(caller, Frame) and self.source is not Source.THREAD)
 
 
 sending: contextvars.ContextVar[Call | None] = contextvars.ContextVar("quorate_mcp_call", default=None)
@@ -57,40 +68,39 @@ def _new_call() -> Call:
     return Call(origin(), origin_source())
 
 
-async def _request_until_admitted(call: Call, request: Callable[[], Awaitable[Any]]) -> Any:
-    """Each request gets the client's whole timeout, whose error would make the step repeat its earlier calls."""
-    while True:
-        try:
-            result = await request()
-        except Exception:
-            if not (call.must_resend and await await_resend(call.caller)):
-                raise
-        else:
-            if not (call.must_resend and await await_resend(call.caller)):
-                return result
-        call.must_resend = False
-        call.ending = None
-        call.error = None
+async def _must_resend(call: Call, waiter: ToolWaiter, ending: ReleaseError | None) -> bool:
+    if call.must_resend and await await_resend(call.sender().caller):
+        return True
+    return ending is not None and await waiter.wait(call.sender(), ending)
 
 
 async def _receive(call: Call, request: Callable[[], Awaitable[Any]]) -> Any:
-    """Runs in the caller's task."""
-    try:
-        result = await _request_until_admitted(call, request)
-    except Exception as error:
-        if call.ending:  # only an ordinary tool call is refused with a result
-            await await_tool(call.caller, call.ending)
-        if call.has_lost_session and in_adapter.get():  # the model cannot connect again, but the handler can
-            raise ToolUnavailableError("the MCP server has ended the session, so the client must connect again") from error
-        if call.error:
-            raise call.error from call.error.__cause__
-        raise
-    meta = (result.meta or {}) if in_adapter.get() and getattr(result, "isError", False) else {}
-    if meta.get(WAIT_META) == "outage":
-        raise ToolUnavailableError("the proxy cannot run the tool now")
-    if ending := call.ending or wait_in_meta(meta):
-        await await_tool(call.caller, ending)
-    return result
+    """Runs in the caller's task. Each request gets the client's whole timeout, whose error would repeat the step's calls."""
+    with ToolWaiter() as waiter:
+        while True:
+            try:
+                result = await request()
+            except Exception as error:
+                if not await _must_resend(call, waiter, call.ending):  # only an ordinary tool call is refused with a result
+                    _raise_cause(call, error)
+                    raise
+            else:
+                meta = (result.meta or {}) if in_adapter.get() and getattr(result, "isError", False) else {}
+                if meta.get(WAIT_META) == "outage":
+                    raise ToolUnavailableError("the proxy cannot run the tool now")
+                if not await _must_resend(call, waiter, call.ending or wait_in_meta(meta)):
+                    return result
+            call.must_resend = False
+            call.ending = None
+            call.error = None
+
+
+def _raise_cause(call: Call, error: Exception) -> None:
+    """Replaces the client's error if the transport knows more."""
+    if call.has_lost_session and in_adapter.get():  # the model cannot connect again, but the handler can
+        raise ToolUnavailableError("the MCP server has ended the session, so the client must connect again") from error
+    if call.error:
+        raise call.error from call.error.__cause__
 
 
 async def _post(call: Call, plain_post: Any, context: Any) -> None:

@@ -6,7 +6,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, overload
 from urllib.parse import quote
 
-from .._core.caller import origin
+from .._core.caller import Source, origin, origin_source
 from .._core.frames import Frame
 from .._tasks.attempt import Attempt
 from .._transport.cluster import Cluster
@@ -71,7 +71,7 @@ class SharedProxy(_HasClients):
 
 def _route(cluster: Cluster, credential: str, owner: Link | Attempt, step: Frame | None = None) -> Route:
     path = f"/v1/proxy/{quote(credential, safe='')}"
-    return Route(cluster.current.url + path, path, owner, step)
+    return Route(cluster.current.url + path, path, owner, step, origin_source() is not Source.THREAD)
 
 
 def proxy_of(attempt: Attempt, credential: str) -> Proxy:

@@ -10,14 +10,13 @@ import weakref
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from .._core.frames import Frame
+from .._core.frames import Frame, is_unwinding
 from .._tasks.attempt import Attempt
 from .._transport.http import Response
 from .calls import Caller, Exchange, attempt_of
-from .tool_waits import WAIT_HEADER
+from .tool_waits import RESEND_SECONDS, WAIT_HEADER, warn_about_refusal
 
 TOOL_RAN_HEADER = "quorate-tool-ran"
-RESEND_SECONDS = 2
 
 
 @dataclass
@@ -68,6 +67,7 @@ async def send_counted(
     has_given_up = min(calls.model_waits.values(), default=tries) < tries
     if has_given_up or (isinstance(caller, Frame) and caller.expiries):  # the timeout would repeat the step's calls
         del response.headers[WAIT_HEADER]
+        warn_about_refusal(attempt, "a timeout would repeat the earlier calls of its step")
         return response, False
     if calls.tool_ran or calls.in_flight > 0:
         attempt.limit_waits[call] = caller
@@ -90,4 +90,5 @@ async def await_resend(caller: Caller) -> bool:
         return False
     with attempt.waiting():  # a limit may last for days, and the worker's other tasks need the slot
         await asyncio.sleep(RESEND_SECONDS)
-    return not (attempt.reason() or caller.awaits_tool or (isinstance(caller, Frame) and caller.ended))
+    has_ended = isinstance(caller, Frame) and (caller.ended or is_unwinding(caller))
+    return not (attempt.reason() or caller.awaits_tool or has_ended)

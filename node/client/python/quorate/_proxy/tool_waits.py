@@ -3,23 +3,36 @@
 The proxy names the reason. For an approval, the cluster turns the attempt's failure into a wait. For a limit, which is a
 budget, a quota or a pause, the task is released for the proxy's delay, and the cluster wakes it if a budget is raised.
 The call does not return, so neither the handler nor a model can take the proxy's response for the tool's result.
+
+The attempt ends when its other running steps are saved, and those may be waiting for this call:
+
+- If the call's step is known and no step runs inside it, its function unwinds and releases its locks; see _steps/unwinding.py.
+- Any other call is held: it is sent again until it passes, or no step is busy. It may be a running step's job on a queue.
 """
 
 import asyncio
+import concurrent.futures
 import contextvars
-from collections.abc import Mapping
+import functools
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from .._core.frames import Frame
+from .._core.config import log
+from .._core.frames import Frame, HeldCall, is_unwinding, unwindings
 from .._errors import ReleaseError, ToolWait, causes
-from .._tasks.attempt import Attempt
-from .calls import Caller, attempt_of
+from .._tasks.attempt import YIELDED, Attempt
+from .calls import Sender, attempt_of
 
 WAIT_HEADER = "quorate-wait"  # "approval", "limit" or "outage"
 WAIT_META = "dev.quorate/wait"  # the same, in a tool's result
+RESEND_SECONDS = 2
 _ERROR_META = "dev.quorate/error"
 _LIMIT_ERROR = "a limit has refused a tool call"
+_REFUSAL_WARNING = (
+    "a tool call of %s cannot wait for its approval, budget, quota or pause, because %s. The tool has not run, and "
+    "its result is the refusal. Raise an error if a result has isError, and give each call its own step"
+)
 
 in_adapter: contextvars.ContextVar[bool] = contextvars.ContextVar("quorate_in_adapter", default=False)
 
@@ -58,23 +71,118 @@ def _ending(reason: object, delay_ms: object) -> ReleaseError | None:
     return ToolWait(_LIMIT_ERROR)  # it never ends by itself, so the cluster fails the task with the remedy
 
 
-def block_for_tool(caller: Caller, ending: ReleaseError) -> None:
-    """Raises Suspended once the attempt's other steps are saved. It returns only if the caller cannot wait."""
-    if attempt := _end_attempt(caller, ending):
-        attempt.stopped.result()
+def warn_about_refusal(attempt: Attempt, cause: str) -> None:
+    """Logs once for each handler and cause that a refusal becomes a tool's result."""
+    if cause not in attempt.handler_warnings:
+        attempt.handler_warnings.add(cause)
+        log.warning(_REFUSAL_WARNING, f"task {attempt.id}", cause)
+
+
+@functools.cache
+def _warn_about_unknown_task() -> None:
+    log.warning(_REFUSAL_WARNING, "an unknown task", "it runs outside the task's context; use a client from t.proxy")
+
+
+class ToolWaiter:
+    """The context manager around one call, and around its resends."""
+
+    def __init__(self) -> None:
+        self._held: tuple[Attempt, HeldCall] | None = None
+
+    def __enter__(self) -> "ToolWaiter":
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        self._drop_held(is_abandoned=isinstance(error, asyncio.CancelledError))
+
+    def block(self, sender: Sender, ending: ReleaseError) -> bool:
+        """Returns True if the call must be sent again, and False if the caller cannot wait. Otherwise it raises."""
+        if not (attempt := _waiting_attempt(sender)):
+            return False
+        if held := self._hold(attempt, sender, ending):
+            with attempt.waiting(), attempt.open_steps()._store.pause(held) as ended:
+                concurrent.futures.wait([ended], RESEND_SECONDS)
+            if _may_resend(attempt):
+                return True
+        concurrent.futures.wait(self._end_attempt(attempt, sender, ending), return_when=concurrent.futures.FIRST_COMPLETED)
+        if sender.is_on_consumer:
+            raise sender.stop_error(YIELDED)
         attempt.check()
+        raise sender.stop_error(YIELDED)
+
+    async def wait(self, sender: Sender, ending: ReleaseError) -> bool:
+        """Like block, but cancels the caller."""
+        if not (attempt := _waiting_attempt(sender)):
+            return False
+        if held := self._hold(attempt, sender, ending):
+            with attempt.waiting(), attempt.open_steps()._store.pause(held) as ended:
+                await _any_done([ended], RESEND_SECONDS)
+            if _may_resend(attempt):
+                return True
+        stops = self._end_attempt(attempt, sender, ending)
+        if sender.is_on_consumer:
+            if not any(stop.done() for stop in stops):  # the job's future must get the error before its step cancels it
+                await _any_done(stops)
+            raise sender.stop_error(YIELDED)
+        await _any_done(stops)
+        raise asyncio.CancelledError(attempt.notice() or YIELDED)
+
+    def _hold(self, attempt: Attempt, sender: Sender, ending: ReleaseError) -> HeldCall | None:
+        can_unwind = sender.has_known_step and sender.caller not in attempt.open_steps()._store.around_busy()
+        if can_unwind or not _may_resend(attempt):
+            return None
+        held = self._held[1] if self._held else HeldCall(ending)
+        held.release = ending
+        held.frame = _frame_of(sender)
+        self._held = attempt, held
+        return held
+
+    def _drop_held(self, is_abandoned: bool) -> None:
+        if self._held:
+            attempt, held = self._held
+            self._held = None
+            attempt.open_steps()._store.drop_held(held, is_abandoned)
+
+    def _end_attempt(self, attempt: Attempt, sender: Sender, ending: ReleaseError) -> list[concurrent.futures.Future[Any]]:
+        """Returns futures, the first of which ends the call."""
+        frame = _frame_of(sender)
+        attempt.open_steps()._store.interrupt(frame, ending)
+        self._drop_held(is_abandoned=False)
+        if sender.is_in_client_task or not sender.has_known_step:  # the error could reach a step that goes on
+            return [attempt.stopped]
+        return [attempt.stopped, *unwindings(frame)]
 
 
-async def await_tool(caller: Caller, ending: ReleaseError) -> None:
-    """Like block_for_tool, but cancels the caller."""
-    if attempt := _end_attempt(caller, ending):
-        await asyncio.wrap_future(attempt.stopped)
-        raise asyncio.CancelledError(attempt.notice())
+async def await_stop_if_unwinding(sender: Sender) -> None:
+    """Delays the rejection of a call in an MCP client's own task, whose error would end the session of other steps."""
+    attempt = attempt_of(sender.caller)
+    if attempt and sender.is_in_client_task and is_unwinding(sender.caller):
+        await _any_done([attempt.stopped])
 
 
-def _end_attempt(caller: Caller, ending: ReleaseError) -> Attempt | None:
-    attempt = attempt_of(caller)
-    if not (attempt and attempt.repeatable):
+def _frame_of(sender: Sender) -> Frame | None:
+    return sender.caller if isinstance(sender.caller, Frame) else None
+
+
+def _waiting_attempt(sender: Sender) -> Attempt | None:
+    attempt = attempt_of(sender.caller)
+    if not attempt:
+        _warn_about_unknown_task()
+    elif not attempt.repeatable:
+        warn_about_refusal(attempt, "the task is an effect or best_effort")
         return None
-    attempt.open_steps()._store.interrupt(caller if isinstance(caller, Frame) else None, ending)
     return attempt
+
+
+def _may_resend(attempt: Attempt) -> bool:
+    """Once the attempt is going to end, the next run would repeat a call that passes outside a step."""
+    return not (attempt.ending or attempt.reason())
+
+
+async def _any_done(futures: Sequence[concurrent.futures.Future[Any]], timeout: float | None = None) -> None:
+    waiters = [asyncio.wrap_future(future) for future in futures]
+    try:
+        await asyncio.wait(waiters, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for waiter in waiters:
+            waiter.cancel()

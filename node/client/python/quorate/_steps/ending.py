@@ -54,6 +54,14 @@ class Ending:
         with self._store.lock:
             explain_missing_attribute(error, self._store.known)
 
+    def abandon_held_calls(self) -> None:
+        """Any thread may call it."""
+        self._store.abandon_held()
+
+    def has_held_call(self, caller: object) -> bool:
+        """Any thread may call it."""
+        return any((held.frame or self._attempt) is caller for held in self._store.held_calls())
+
     def _check_undo_names(self) -> None:
         """An undo whose name no step has belongs to the step before it, unless that has an undo of its own."""
         with self._store.lock:

@@ -6,6 +6,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from typing import Any
 
 from .._core.config import log
+from .._core.frames import enclosing, is_unwinding
 from .._errors import Suspended
 from .._middleware import NO_HOOKS, AttemptInfo, StepInfo
 from .._tasks.attempt import SUSPENDED, YIELDED, Attempt
@@ -41,8 +42,9 @@ def _around(attempt: Attempt, hooks: list[Callable[[Any], Any]], info: object) -
                 entered[-1].enter_context(hook(info))
         yield
     except BaseException as error:
-        is_suspension = isinstance(error, asyncio.CancelledError) and attempt.reason() in (SUSPENDED, YIELDED)
-        seen = Suspended(attempt.reason()) if is_suspension else error
+        reason = attempt.reason() or (YIELDED if is_unwinding(enclosing.get()) else None)
+        is_suspension = isinstance(error, asyncio.CancelledError) and reason in (SUSPENDED, YIELDED)
+        seen = Suspended(reason) if is_suspension else error
         raise
     finally:
         for stack in reversed(entered):

@@ -17,6 +17,7 @@ from .identity import Identity
 from .runners import AsyncRunner, BlockingRunner
 from .signal_waits import SignalWaits
 from .store import IDLE_SECONDS, Future, StepStore
+from .unwinding import Unwinding, await_stop
 
 MAX_STEPS = 10_000
 MAX_NAME_BYTES = 256
@@ -230,6 +231,9 @@ class Operations:
                     self._returned.set_result(None)
                     self._returned = None
 
+    def may_unwind(self, frame: Frame) -> Unwinding:
+        return Unwinding(frame, self._store, self._runner)
+
     def unreturned(self) -> list[Future]:
         """Returns futures that are done when no step's function runs."""
         with self._store.lock:
@@ -268,9 +272,9 @@ class Operations:
             raise PermanentError(self._attempt.fatal)
 
     async def defer(self, release: ReleaseError) -> None:
-        """Ends only with the attempt, so that the handler cannot mistake the release for a failure."""
+        """Ends only with the attempt or an enclosing function, so that the handler cannot mistake the release for a failure."""
         self._store.defer(enclosing.get(), release)
-        await self._runner.wait(promise())
+        await await_stop(enclosing.get(), self._runner)
 
     async def join(self, future: Future) -> Any:
         await self._runner.wait(future)

@@ -13,8 +13,8 @@ from contextlib import suppress
 from typing import Any, TypeVar, cast
 
 from .._core.blocking import drive, on_thread
-from .._core.caller import note_executor
-from .._core.frames import expiries, promise, racing
+from .._core.caller import note_executor, origin
+from .._core.frames import expiries, promise, racing, unwindings
 from .._errors import Cancelled, PermanentError
 from .._tasks.attempt import Attempt, running_loop
 from .store import Future, StepStore
@@ -48,7 +48,7 @@ class BlockingRunner:
     async def wait(self, *futures: Future, timeout: float | None = None) -> None:
         """Returns when one of the futures is done, or after the timeout."""
         branch = racing.get()
-        stops = [self._attempt.stopped, *expiries(), *([branch.lost] if branch else [])]
+        stops = [self._attempt.stopped, *expiries(), *unwindings(origin()), *([branch.lost] if branch else [])]
         concurrent.futures.wait([*futures, *stops], timeout, concurrent.futures.FIRST_COMPLETED)
         if not any(future.done() for future in futures):
             self.check()

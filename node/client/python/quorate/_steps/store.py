@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._core import codec as _codec
-from .._core.frames import Branch, Frame, enclosing, expiries, promise
+from .._core.frames import Branch, Frame, HeldCall, enclosing, expiries, promise
 from .._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
 from .._introspection.event_loop import expire_own_timeout, has_pending_timeout
 from .._introspection.lineage import clock
@@ -77,6 +77,8 @@ class StepStore:
         self._awaited: dict[str, _Wait] = {}
         self._busy: set[object] = set()  # operations and branches that do not wait, and unfinished background work
         self._parked: dict[Frame, tuple[Future, asyncio.Task[Any] | None]] = {}
+        self._deferred: set[Frame] = set()  # those that wait for the attempt's end, and the operations around them
+        self._held: list[HeldCall] = []
         self._idle = False
         self._changes = 0  # invalidates the suspension timer
         self._requests: set[Future] = set()
@@ -137,6 +139,7 @@ class StepStore:
             self._attempt.ending = self._attempt.ending or release
             self._block(frame, 1)
             while frame:
+                self._deferred.add(frame)
                 self.order.leave(frame, self._attempt.handler_loop)
                 frame = frame.parent
             self._changed()
@@ -151,7 +154,64 @@ class StepStore:
                 if outer.thread:
                     self._busy.discard(outer.thread)
                 outer = outer.parent
+            if frame and frame.ended:  # a function that its caller has left behind
+                frame.unwinding = frame.unwinding or promise()
             self.defer(frame, release)
+
+    def around_busy(self) -> set[Frame]:
+        """Returns the operations that enclose a busy one."""
+        outer: set[Frame] = set()
+        with self.lock:
+            for busy in self._busy:
+                frame = busy.parent if isinstance(busy, Frame) else None
+                while frame and frame not in outer:
+                    outer.add(frame)
+                    frame = frame.parent
+        return outer
+
+    def _unwind(self) -> None:
+        """Ends the deferred functions that contain no busy operation; see unwinding.py."""
+        for frame in self._deferred - self.around_busy():
+            self._deferred.discard(frame)
+            if frame.unwinding and not frame.unwinding.done():
+                frame.interrupted = True
+                frame.unwinding.set_result(None)
+
+    @contextmanager
+    def pause(self, held: HeldCall) -> Iterator[Future]:
+        """Encloses the wait before a held call is sent again. The future is done if the attempt ends instead."""
+        with self.lock:
+            if not (held in self._held or held.ended.done()):
+                self._held.append(held)
+            pause = held.pause = promise()
+        try:
+            with self.blocked(held.frame):
+                yield pause
+        finally:
+            with self.lock:
+                held.pause = None
+
+    def held_calls(self) -> list[HeldCall]:
+        with self.lock:
+            return list(self._held)
+
+    def drop_held(self, held: HeldCall, is_abandoned: bool) -> None:
+        """An abandoned call ends the attempt, because its caller must not go on without the tool."""
+        with self.lock:
+            if held not in self._held:
+                return
+            self._held.remove(held)
+            if is_abandoned:
+                self.interrupt(held.frame, held.release)
+            if held.pause:
+                held.pause.set_result(None)
+            held.ended.set_result(None)
+
+    def abandon_held(self, frame: Frame | None = None) -> None:
+        """Abandons the held calls of a step's function, or all of them."""
+        for held in self.held_calls():
+            if frame is None or (held.frame and held.frame.name == frame.name):  # a try with a timeout has its own frame
+                self.drop_held(held, is_abandoned=True)
 
     def background(self, coroutine: Coroutine[Any, Any, Any]) -> Future:
         """Starts a coroutine that ends with the attempt at the latest."""
@@ -464,7 +524,7 @@ class StepStore:
                 self._changed()
 
     @contextmanager
-    def blocked(self, frame: Frame) -> Iterator[None]:
+    def blocked(self, frame: Frame | None) -> Iterator[None]:
         """Allows a suspension while the operation waits for a step that another one watches."""
         with self.lock:
             self._block(frame, 1)
@@ -507,8 +567,12 @@ class StepStore:
 
     def _changed(self) -> None:
         self._changes += 1
+        if not self._busy and any(held.pause for held in self._held):
+            self.abandon_held()
         if isinstance(self._attempt.ending, ReleaseError) and not self._busy:
             self._attempt.stop(YIELDED)
+        elif self._deferred and not self._attempt.stopped.done():
+            self._unwind()
         idle = bool(self._waits or self._parked) and not self._busy
         frees_slot = idle and not (self._parked and self._attempt.cluster.in_memory)  # the test runner would stop waiting
         if frees_slot != self._idle:

@@ -18,6 +18,7 @@ from .._errors import (
     RestartError,
     StepError,
     TryTimeoutError,
+    causes,
     describe,
     describe_in_full,
 )
@@ -85,10 +86,12 @@ class Tries:
             frame.outage_wait = policy.outage_wait
 
         def accept(value: object) -> Future:
+            self._store.abandon_held(frame)
             if frame.interrupted or self._attempt.noticed_outside_steps or frame.has_expired():
                 raise Cancelled(self._attempt.reason())
             if self._attempt.fatal and frame.has_inner:  # it may have caught that error
                 raise PermanentError(self._attempt.fatal)
+            frame.has_returned = True
             return save(value, time.monotonic() - began)
 
         uncounted = 0  # tries after which the step has waited without using a retry
@@ -97,6 +100,7 @@ class Tries:
             await self._backoffs(frame, policy).resume(frame, earlier)
         await operations.await_records()
         self._attempt.confirm_after_suspend()
+        await self._await_held_calls(frame)
         operations.check()
         if self._must_yield(frame):
             await operations.defer(ReleaseError("the worker has stopped between two steps"))
@@ -104,13 +108,16 @@ class Tries:
             frame.tries = tries
             try_began = time.monotonic()
             try:
-                with operations.running(frame), around_step(self._attempt, frame.name, frame.kind or "value", tries):
-                    if policy.timeout is None:
-                        saved = await self._runner.call(work, blocks, accept)
-                    else:
-                        saved = await self._call_within(policy.timeout, frame, work, blocks, accept)
+                async with operations.may_unwind(frame):
+                    with operations.running(frame), around_step(self._attempt, frame.name, frame.kind or "value", tries):
+                        if policy.timeout is None:
+                            saved = await self._runner.call(work, blocks, accept)
+                        else:
+                            saved = await self._call_within(policy.timeout, frame, work, blocks, accept)
                 break
             except Exception as error:
+                if any(isinstance(cause, TimeoutError) for cause in causes(error)):  # another try would queue its job again
+                    self._store.abandon_held()
                 error = abandoned_wait(self._attempt, frame, error) or error
                 if policy.has_streamed and policy.has_streamed() and not self._is_refused(error):
                     mark_paid(error)
@@ -133,6 +140,12 @@ class Tries:
         if uncounted:
             self._backoffs(frame, policy).note_recovery()
         await operations.join(saved)
+
+    async def _await_held_calls(self, frame: Frame) -> None:
+        """A held call may yet end the attempt, so no top-level step starts before it has passed."""
+        while not frame.names.prefix and (held := self._store.held_calls()):
+            with self._store.blocked(frame):
+                await self._operations.join(held[0].ended)
 
     def _is_refused(self, error: Exception) -> bool:
         """Returns whether a try has met an outage or a rate limit before the service did any work."""
@@ -205,14 +218,12 @@ class Tries:
         trial.fingerprint = frame.fingerprint
         trial.inner = None
         trial.expiries = (*frame.expiries, expiry)
-        has_returned = False
 
         def accept_in_time(value: object) -> Future:
-            nonlocal has_returned
             with self._store.lock:
                 if expiry.done():
                     raise Cancelled(TRY_TIMED_OUT)
-                has_returned = True
+                trial.has_returned = True
             frame.has_inner |= trial.has_inner
             return accept(value)
 
@@ -226,7 +237,7 @@ class Tries:
         try:
             await self._runner.wait(outcome, timer)
             with self._store.lock:
-                if not (has_returned or outcome.done()):
+                if not (trial.has_returned or outcome.done()):
                     self._store.expire(expiry)
                     raise TryTimeoutError(f"the function has not returned within {timeout:g} s")
             await self._runner.wait(outcome)

@@ -12,10 +12,10 @@ from contextlib import contextmanager
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from .._core.caller import calling_attempt
+from .._core.caller import calling_attempt, origin
 from .._core.caller import current as current
 from .._core.config import log
-from .._core.frames import enclosing, expiries
+from .._core.frames import enclosing, expiries, is_unwinding, unwindings
 from .._core.host_clock import Offsets, read_offsets, skipped_since
 from .._errors import Cancelled, QuorateError, ReleaseError, StepError, Suspended
 from .._outages import Outage
@@ -55,6 +55,8 @@ class StepsInProgress(Protocol):
     async def report_stop(self) -> None: ...
     def unreturned(self) -> list[concurrent.futures.Future[Any]]: ...
     def explain(self, error: BaseException) -> None: ...
+    def abandon_held_calls(self) -> None: ...
+    def has_held_call(self, caller: object) -> bool: ...
 
 
 class Attempt:
@@ -188,6 +190,8 @@ class Attempt:
             self.noticed = True
             while frame:
                 frame.interrupted, frame = True, frame.parent
+        elif self.ending and calling_attempt() is self and is_unwinding(origin()):
+            return YIELDED
         return reason
 
     def outage_of(self, error: BaseException) -> Outage | None:
@@ -332,10 +336,13 @@ def block(coroutine: Coroutine[Any, Any, T], interruptible: bool = True) -> T:
     if attempt and attempt.handler_loop and attempt.handler_loop is running_loop():
         coroutine.close()
         raise RuntimeError("a blocking call would stall every async handler; await the method whose name ends in _async")
+    if attempt and interruptible and is_unwinding(origin()):
+        coroutine.close()
+        raise Suspended(YIELDED)
     future = _start_for_caller(coroutine)
     try:
         if attempt and interruptible:
-            either: list[concurrent.futures.Future[Any]] = [future, attempt.stopped, *expiries()]
+            either: list[concurrent.futures.Future[Any]] = [future, attempt.stopped, *expiries(), *unwindings(origin())]
             concurrent.futures.wait(either, return_when=concurrent.futures.FIRST_COMPLETED)
             if not future.done():
                 attempt.check()

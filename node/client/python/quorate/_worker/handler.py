@@ -86,6 +86,8 @@ class Handler:
         return _round_trip.encode(self.result_type, result, "the result", strict, may_mask=True)
 
     def settle(self, attempt: Attempt, result: Any, error: BaseException | None) -> Settlement:
+        if attempt.steps:
+            attempt.steps.abandon_held_calls()
         if error is None and (attempt.noticed or attempt.fatal or attempt.ending):
             error = Cancelled()  # it may have returned without doing the work
         if error is None and isinstance(result, Exception):  # `return` in place of `raise`
@@ -231,7 +233,7 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
         error = _begin_ending(attempt, error, uncaught)
     while isinstance(error, ExceptionGroup) and error.split(PermanentError)[1] is None:  # from a TaskGroup
         error = error.exceptions[0]
-    text = reason if reason and not isinstance(error, Exception) else describe(error)
+    text = reason if reason and not isinstance(error, Exception) else describe(_sole_error(error))
     not_done = error.not_done if isinstance(error, ReleaseError) else isinstance(error, NotDoneError)
     final = isinstance(error, PermanentError) or (isinstance(error, NotDoneError) and not error.retry)
     from_function = isinstance(error, StepError) and (not error.code or error.message.startswith(TIMED_OUT_PREFIX))
@@ -263,6 +265,13 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
         if outage.reset and verdict == "fail":  # it would delay the verifier
             settlement["retry_after_seconds"] = min(outage.reset, MAX_RESET_SECONDS)
     return {**settlement, "verdict": verdict, "no_retry": final and not reason}
+
+
+def _sole_error(error: BaseException) -> BaseException:
+    """Returns the member of a group of one, which a TaskGroup or an MCP client raises for an error in its block."""
+    while isinstance(error, ExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
 
 
 def _begin_ending(attempt: Attempt, error: BaseException, uncaught: Uncaught) -> BaseException:

@@ -301,7 +301,8 @@ class NodeRun:
             with operations.running(frame), around_step(self._steps._attempt, name, "value", 1), self._positions.track() as taken:
                 if not tools.has_scopes:
                     frame.inner = frame.names
-                outcome, has_changes = await self._try(frame, work, is_threaded)
+                async with operations.may_unwind(frame):
+                    outcome, has_changes = await self._try(frame, work, is_threaded)
             output, leaves_graph = outcome
             try:
                 kind, text = tools.records.encode([output, chunks])
