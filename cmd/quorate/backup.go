@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -246,7 +247,7 @@ type restoreCmd struct {
 }
 
 func (restoreCmd) Help() string {
-	return `Creates a new cluster from a backup or from a surviving node.
+	return `Creates a new cluster from a backup or from a surviving node, and prints a checklist of the next steps.
 
 From a backup: run restore once, with a --member for every node. Each run generates new identities, so directories from different runs cannot be mixed. Copy each DIR/ID to its host. Start each node with --data-dir, --node-id, the peer address that you specified, and --join set to the other nodes' gossip addresses.
 
@@ -271,7 +272,7 @@ Security: a cluster that had a key or required tokens still does, even without -
 
 Tasks: unfinished exactly_once tasks that could have run since the backup become unknown and wait for their verify task or a person. Unfinished at_least_once tasks run again. The effects that they cause start as unknown too, whether by a step, a submission, an action, a keyed message or a tool call, and also through other tasks. That ends once their durable sleeps and start delays add up to more than the lost period; to end it sooner, cancel a long-lived task and submit it again.
 
-The cluster has no record of effects or idempotency keys submitted after the backup. For 7 days from the restore, paused or not, every new effect that has a verifier is therefore verified before its first run; "quorate doctor" shows the end. Its verifier needs a worker, and a "no" counts from at most a minute after the restore. Other new effects run at once, so check their target systems before a client resubmits them.
+The cluster has no record of effects or idempotency keys submitted after the backup. For 7 days from the restore, paused or not, every new effect that has a verifier is therefore verified before its first run; "quorate doctor" shows the end. Its verifier needs a worker, and a "no" counts from at most a minute after the restore. Verification protects only an effect with a key of its own, because a generated key depends on the workflow's ID. Other new effects run at once, so check their target systems before a client resubmits them.
 
 The cluster, Raft and event IDs are new. Terms and epochs start above all old values, so agents of the old cluster get stale_lease. These values derive from this host's clock, which must be correct. Audit chains continue after a cluster_restored record.
 
@@ -367,7 +368,7 @@ func printRestored(con console, r node.Restored) {
 	printDoubts(con, r.InDoubt)
 	printRestoredAccess(con, r)
 	if r.Paused {
-		say(w, "\nthe cluster starts paused; unless this is a drill, stop the old cluster and then run `quorate resume`\n")
+		say(w, "\nthe cluster starts paused, until `quorate resume`; never resume a drill\n")
 	} else {
 		say(w, "\nthe cluster runs tasks, schedules and webhooks as soon as it starts; for a drill, restore with --paused instead\n")
 	}
@@ -376,6 +377,7 @@ func printRestored(con console, r node.Restored) {
 		flags = " --cluster-key FILE"
 	}
 	say(w, "\nstart each node with `quorate start --data-dir DIRECTORY --node-id NODE%s …`; see `quorate restore --help`\n", flags)
+	printChecklist(con, r.Checklist)
 }
 
 // printRestoredAccess prints the restored cluster's security settings, its tokens and any warnings.
@@ -392,6 +394,16 @@ func printRestoredAccess(con console, r node.Restored) {
 	}
 	say(con.out, "\n")
 	for _, w := range r.Warnings {
-		say(con.out, "warning: %s\n", w)
+		if !slices.Contains(r.Checklist, w) {
+			say(con.out, "warning: %s\n", w)
+		}
+	}
+}
+
+// printChecklist prints numbered steps, with one sentence on each line.
+func printChecklist(con console, steps []string) {
+	say(con.out, "\nunless this is a drill, follow these steps in order:\n")
+	for i, step := range steps {
+		say(con.out, "\n%2d. %s\n", i+1, strings.ReplaceAll(step, ". ", ".\n    "))
 	}
 }

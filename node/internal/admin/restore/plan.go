@@ -11,7 +11,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
-	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/backup"
 	"github.com/quorate/quorate/node/internal/auth/authn"
@@ -52,11 +51,7 @@ func (r *restore) plan() error {
 	if r.out.Tokens = authn.Describe(c.Tokens()).Tokens; len(r.out.Tokens) > 0 {
 		r.warn("tokens revoked after the " + r.sourceTime() + " are valid again: review the listed tokens and run quorate token revoke")
 	}
-	r.warn("open exactly_once tasks that could have run since the " + r.sourceTime() + " become unknown and are verified before they run again")
-	r.warn(fmt.Sprintf("effects submitted after the %s are not known to this cluster, nor are their idempotency keys: for %d days, "+
-		"every new effect that has a verifier is verified before it runs, so start the verifiers' workers", r.sourceTime(), task.VerificationPeriodMillis/(24*3_600_000)))
-	r.warn("an effect without a verifier waits for a person if a restored task causes it; any other runs, so check its target system before a client submits it again")
-	r.warn("signals, answers, pauses, disabled fleets, schedule pauses and budget spending after the " + r.sourceTime() + " are lost: repeat them, and lower each budget by what the provider has billed since")
+	r.planChecklist()
 	if err := r.planHistory(c); err != nil {
 		return err
 	}

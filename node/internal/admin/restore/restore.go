@@ -78,6 +78,7 @@ type Restored struct {
 	KeyStored      bool        `json:"key_stored"`            // the directories contain the key
 	Tokens         []api.Token `json:"tokens"`                // the source's tokens; those revoked after the backup are valid again
 	Warnings       []string    `json:"warnings"`
+	Checklist      []string    `json:"checklist"` // the operator's next steps, in order; Warnings contains them too
 
 	InDoubt backup.Doubts `json:"in_doubt"`
 	Paused  bool          `json:"paused,omitempty"` // by RestoreConfig.Paused, or because the source was paused
