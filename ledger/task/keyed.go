@@ -90,7 +90,7 @@ func (t *Tasks) keySend(c *KeySend) shard.Outcome {
 	k.ttl = c.StateTTLMillis
 	k.sent++
 	k.receipts++
-	m := keyMessage{*c, k.sent, t.now}
+	m := keyMessage{*c, k.sent, t.now, t.journal.Rules >= shard.Format9}
 	m.OwnRun = c.OwnRun || run.Terms.Approvers > 0
 	k.mailbox = append(k.mailbox, m.unread())
 	t.keyedRows.put(messageRow(prefixKeyMessage, k.hash, id), m.encode())

@@ -230,12 +230,17 @@ func (t *Tasks) countStoredKeys() bool {
 // keyMessage is an accepted message.
 type keyMessage struct {
 	KeySend
-	number uint64
-	millis int64
+	number  uint64
+	millis  int64
+	format9 bool // accepted under format 9 or later; its row then starts with a zero, which is no message's number
 }
 
 func (m *keyMessage) encode() []byte {
-	return m.Append(wire.AppendInt(wire.AppendUint(make([]byte, 0, 128+m.bytes()), m.number), m.millis))
+	b := make([]byte, 0, 128+m.bytes())
+	if m.format9 {
+		b = wire.AppendUint(b, 0)
+	}
+	return m.Append(wire.AppendInt(wire.AppendUint(b, m.number), m.millis))
 }
 
 func (c *KeySend) bytes() int64 { return int64(len(c.Name) + len(c.Value) + len(c.Task)) }
@@ -247,7 +252,12 @@ func (m *keyMessage) unread() unreadMessage {
 // decodeKeyMessage decodes a message's row. The result aliases b.
 func decodeKeyMessage(b []byte) (*keyMessage, error) {
 	r := wire.Reader{Data: b, Alias: true}
-	m := &keyMessage{number: r.Uint(), millis: r.Int()}
+	m := &keyMessage{number: r.Uint()}
+	if m.number == 0 {
+		m.format9 = true
+		m.number = r.Uint()
+	}
+	m.millis = r.Int()
 	wire.ReadHead(&r)
 	m.read(&r)
 	return m, r.End()

@@ -131,6 +131,9 @@ func (t *Tasks) newRun(k *keyHead, m *keyMessage, id shard.TaskID, input []byte)
 	i, e := t.keep(&entry{id: id, request: DeclareHash(s, &c.Terms), class: t.names.class(v.fleet, v.action, v.target), spec: spec,
 		created: t.now, deadline: v.deadline, notBefore: v.notBefore, leaseMs: v.lease, priority: v.priority, guarantee: v.guarantee,
 		flags: v.related(), steps: &stepSet{run: &KeyedRun{Key: k.Key, hash: k.hash, starter: m.MessageID(), open: true}}})
+	if m.format9 { // the message has the run's ID, which a lost history may have used under an earlier format
+		e.flags |= flagFormat9
+	}
 	if m.millis <= t.restoredAt {
 		e.steps.restored = true
 		e.steps.earliest = m.millis

@@ -163,7 +163,7 @@ func (t *Tasks) submit(r *wire.Reader) shard.Outcome {
 	e.key, e.request, e.class = key, request, t.names.class(v.fleet, v.action, v.target)
 	t.keepSpec(e, spec)
 	e.created, e.deadline, e.leaseMs = t.now, v.deadline, v.lease
-	e.priority, e.guarantee, e.flags = v.priority, v.guarantee, e.flags|v.related()
+	e.priority, e.guarantee, e.flags = v.priority, v.guarantee, e.flags|v.related()|t.formatFlag()
 	to := shard.StateReady
 	if v.notBefore > t.now {
 		to, e.notBefore = shard.StateSubmitted, v.notBefore

@@ -298,7 +298,7 @@ func (t *Tasks) judgeClaim(c *UndoClaim) {
 	next := *c
 	exists := t.updateChild(c.Child, func(e *entry, evicted bool) {
 		next.Stage = t.verdictOn(e, evicted, &next)
-		e.redirectForKey(&next)
+		t.redirectForKey(e, &next)
 	})
 	if !exists {
 		next.Stage = claimGranted

@@ -74,7 +74,7 @@ type UndoClaim struct {
 	Open    bool      // Child is detached, and had not finished as far as Caller knew
 
 	Covers uint64 // in the first claim for an undo step: see coverageOf
-	Key    string // with Covers and claimGranted: the key for its task, or empty for its own
+	Key    string // with Covers and claimGranted: the key for its task, or empty for its own; with claimLendKey: the effect's offer
 }
 
 // hasExtension reports whether the message needs its optional last fields.

@@ -1,6 +1,7 @@
 package task
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -16,6 +17,13 @@ import (
 //
 //   - Both undo steps cover the same children, each of which grants one claim.
 //   - The creator's rollback has begun, so its retry uses new keys.
+//
+// That key contains the creator's ID, which changes when a lost workflow is submitted again. Since format 9, an undo that
+// covers one effect and nothing else therefore takes its key from the effect's key:
+//
+//   - The effect grants one claim, and a later call gets the next key, so each charge has a refund key of its own.
+//   - The effect offers the key, and its creator decides. One that predates format 9 declines, because a lost history
+//     can have run the undo under the earlier key. If the creator no longer exists, the claimant decides.
 
 // borrowedKey is the key for the task of one undo step.
 type borrowedKey struct {
@@ -36,37 +44,66 @@ func (e *entry) undoKey(undo *Step) string {
 // coverageOf identifies the work that an undo step covers, in the same way in every workflow. own and steps are as in
 // undoCall. Maps and functions can be nested around the same children, so their names count too.
 func coverageOf(undo, own *Step, steps []*Step) (sum uint64) {
-	add := func(part []byte) {
-		digest := sha256.Sum256(part)
-		sum += binary.BigEndian.Uint64(digest[:])
-	}
 	if own == nil || own.Kind != StepChild {
-		add([]byte(undo.Name))
+		sum += coverageOfPart([]byte(undo.Name))
 	}
 	for _, s := range steps {
 		if s.Kind == StepChild && !s.didNotHappen() && !s.Child.IsZero() {
-			add(s.Child[:])
+			sum += coverageOfPart(s.Child[:])
 		}
 	}
 	return sum
 }
 
-// redirectForKey sends a claim that the child e has granted to its creator, unless that is the claimant.
-func (e *entry) redirectForKey(c *UndoClaim) {
+func coverageOfPart(part []byte) uint64 {
+	digest := sha256.Sum256(part)
+	return binary.BigEndian.Uint64(digest[:])
+}
+
+// formatFlag returns the flag that records the format under which a task is created.
+func (t *Tasks) formatFlag() entryFlags {
+	if t.journal.Rules >= shard.Format9 {
+		return flagFormat9
+	}
+	return 0
+}
+
+// isOnlyEffectOf reports whether e is an effect with a key, and all the work that a claim's undo step covers.
+func (e *entry) isOnlyEffectOf(c *UndoClaim) bool {
+	return e.guarantee == shard.ExactlyOnce && e.key != [16]byte{} && c.Covers == coverageOfPart(e.id[:])
+}
+
+// redirectForKey sends a claim that the child e has granted to the task that decides the key of its undo.
+func (t *Tasks) redirectForKey(e *entry, c *UndoClaim) {
 	won := c.Stage == claimGranted && e.recovery().sharing.undoer == c.Caller
-	creator := e.creator()
-	createdByAnother := !creator.IsZero() && creator != c.Caller
-	if won && c.Covers != 0 && createdByAnother {
+	if !won || c.Covers == 0 {
+		return
+	}
+	switch creator := e.creator(); {
+	case t.journal.Rules >= shard.Format9 && e.isOnlyEffectOf(c):
+		c.Stage = claimLendKey
+		c.At = cmp.Or(creator, c.Caller)
+		c.Key = fmt.Sprintf("undo-%x", e.key)
+	case !creator.IsZero() && creator != c.Caller:
 		c.Stage = claimLendKey
 		c.At = creator
 	}
 }
 
-// lendKey passes a granted claim on to its workflow, with the key of the creator's undo if there is one.
+// lendKey passes a granted claim on to its workflow. It carries the key that the effect has offered, or that of the
+// creator's undo, or none.
 func (t *Tasks) lendKey(c *UndoClaim) {
 	next := *c
 	next.Stage = claimGranted
-	if _, e := t.find(c.At); e != nil && e.recovery().UndoCause != 0 {
+	offered := c.Key != ""
+	switch _, e := t.find(c.At); {
+	case e == nil && offered && c.At != c.Caller:
+		next.Stage = claimLendKey
+		next.At = c.Caller
+	case e == nil, offered && e.flags&flagFormat9 != 0:
+	case e.recovery().UndoCause == 0, offered && c.At == c.Caller:
+		next.Key = ""
+	default:
 		_, rest, _ := strings.Cut(t.undoKeysOfChild(e, c.Child), coverageLabel(c.Covers))
 		next.Key, _, _ = strings.Cut(rest, " ")
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
 
@@ -65,8 +66,90 @@ func compareUndoKeys(t *testing.T, steps ...string) {
 	}
 }
 
+func (w sharingWorld) adoptFormat9() {
+	w.apply(1, &shard.Format{Version: shard.Format9})
+	w.apply(2, &shard.Format{Version: shard.Format9})
+}
+
+func TestUndoOfOneEffectTakesItsKeyFromTheEffect(t *testing.T) {
+	for _, history := range []string{"alone", "creator last", "duplicate last", "creator evicted", "effect evicted"} {
+		t.Run(history, func(t *testing.T) {
+			eachSharingWorld(t, func(w sharingWorld) {
+				w.adoptFormat9()
+				creator, duplicate := w.workflow(), w.workflow()
+				w.declareUndo(creator, "pay")
+				effect := w.perform(creator, "pay")
+				spec := w.get(effect).Spec
+				want := fmt.Sprintf("undo-%x", wire.KeyHash([]byte(spec.Fleet), []byte(spec.Key)))
+				if history != "alone" {
+					w.declareUndo(duplicate, "pay")
+					w.join(duplicate, "pay", effect)
+				}
+				if history == "creator last" {
+					w.cancel(duplicate)
+				}
+				w.cancel(creator)
+				switch history {
+				case "creator evicted":
+					w.do(creator, &EvictSettled{BeforeMillis: w.now + 1, IDs: []shard.TaskID{creator}})
+				case "effect evicted":
+					w.do(effect, &EvictEffects{BeforeMillis: w.now + 1, Effects: []EvictedEffect{{ID: effect}}})
+				}
+				w.cancel(duplicate)
+				if got := w.undoKeys()["pay"]; got != want {
+					w.t.Errorf("the undo has the key %q, want %q", got, want)
+				}
+			})
+		})
+	}
+}
+
+// A lost history can have run the undo of such a workflow before it adopted format 9.
+func TestWorkflowFromBeforeFormat9KeepsItsUndoKey(t *testing.T) {
+	for _, shared := range []bool{false, true} {
+		eachSharingWorld(t, func(w sharingWorld) {
+			creator := w.workflow()
+			w.adoptFormat9()
+			w.declareUndo(creator, "pay")
+			effect := w.perform(creator, "pay")
+			duplicate := w.workflow()
+			if shared {
+				w.declareUndo(duplicate, "pay")
+				w.join(duplicate, "pay", effect)
+			}
+			w.cancel(creator)
+			w.cancel(duplicate)
+			if got, want := w.undoKeys()["pay"], "undo-"+creator.String(); !strings.HasPrefix(got, want) {
+				w.t.Errorf("shared: %t: the undo has the key %q, want the prefix %q", shared, got, want)
+			}
+		})
+	}
+}
+
+// A message has the ID of its run, so a lost history can have run it under the format that accepted it.
+func TestKeyedRunHasTheFormatOfItsMessage(t *testing.T) {
+	w := newKeyWorld(t, 1)
+	w.apply(1, &shard.Format{Version: shard.Format8})
+	w.send("running", "queued")
+	w.apply(1, &shard.Format{Version: shard.Format9})
+	w.send("new")
+	for run, want := range []bool{false, false, true} {
+		w.checkpoint(1)
+		if _, e := w.shards[1].find(w.open().ID); e.flags&flagFormat9 != 0 != want {
+			t.Errorf("run %d counts as created under format 9: %t, want %t", run, !want, want)
+		}
+		w.complete("1")
+	}
+}
+
 func TestUndosOfDifferentWorkHaveDifferentKeys(t *testing.T) {
+	t.Run("format 6", func(t *testing.T) { compareKeysOfDifferentWork(t, func(sharingWorld) {}) })
+	t.Run("format 9", func(t *testing.T) { compareKeysOfDifferentWork(t, sharingWorld.adoptFormat9) })
+}
+
+func compareKeysOfDifferentWork(t *testing.T, upgrade func(sharingWorld)) {
 	eachSharingWorld(t, func(w sharingWorld) {
+		upgrade(w)
 		creator, other := w.workflow(), w.workflow()
 		w.declareUndo(other, "own")
 		w.declareUndo(creator, "pay")

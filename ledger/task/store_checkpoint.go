@@ -278,6 +278,7 @@ func checkRowKey(key []byte) error {
 // Since format 3, a row of any version ends with a [ResultVerdict] if its ending has the bit endingJudged.
 // Since format 7, a storedCause follows if it has the bit endingCaused. Since format 8, it may have endingSessionGap
 // and endingRemoteDependent, and an output patch follows if it has endingPatched.
+// Since format 9, the state may have the bit stateFormat9.
 const (
 	prefixOpen   = 'o'
 	prefixEnded  = 'e'
@@ -347,7 +348,7 @@ func (e *entry) appendRow(dst []byte) []byte {
 	case e.x != nil:
 		version = rowVersionTxn
 	}
-	dst = append(dst, version, uint8(e.state), e.endingByte())
+	dst = append(dst, version, e.stateByte(), e.endingByte())
 	switch {
 	case e.key == [16]byte{}:
 		dst = append(dst, keyNone)
@@ -392,6 +393,16 @@ func (e *entry) appendRow(dst []byte) []byte {
 		dst = wire.AppendString(dst, *e.patch)
 	}
 	return dst
+}
+
+// stateFormat9 is set in the state byte of the row of a task that has flagFormat9.
+const stateFormat9 = 0x80
+
+func (e *entry) stateByte() uint8 {
+	if e.flags&flagFormat9 != 0 {
+		return uint8(e.state) | stateFormat9
+	}
+	return uint8(e.state)
 }
 
 // endingByte returns the ending, with the bits that announce the row's optional fields and store its flags.
@@ -454,6 +465,10 @@ func (w *row) decode(id shard.TaskID, b []byte) error {
 	}
 	e := &w.e
 	*e = entry{id: id, state: shard.State(r.U8()), ended: ending(r.U8())}
+	if e.state&stateFormat9 != 0 {
+		e.state &^= stateFormat9
+		e.flags |= flagFormat9
+	}
 	has := r.U8()
 	if has != keyNone {
 		if r.Fixed(e.key[:]); e.key == ([16]byte{}) {

@@ -67,8 +67,9 @@ const (
 	flagPacked                                 // spec and result share an allocation with other tasks
 	flagSessionGap                             // see MarkSessionGap
 	flagRemoteDependent                        // see Task.RemoteDependent
+	flagFormat9                                // created under format 9 or later; see step_undo_key.go
 
-	storedFlags = flagSessionGap | flagRemoteDependent // these are part of the task's row
+	storedFlags = flagSessionGap | flagRemoteDependent | flagFormat9 // these are part of the task's row
 )
 
 const (

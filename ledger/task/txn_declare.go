@@ -177,7 +177,7 @@ func (t *Tasks) findDeclared(c *Declare, v *specView) *entry {
 func (t *Tasks) enter(c *Declare, v *specView, spec []byte, x *Txn) shard.Outcome {
 	fresh := entry{id: c.ID, request: c.RequestHash, class: t.names.class(v.fleet, v.action, v.target), spec: spec, x: x,
 		created: t.now, deadline: v.deadline, notBefore: v.notBefore, leaseMs: v.lease, priority: v.priority, guarantee: v.guarantee,
-		flags: v.related()}
+		flags: v.related() | t.formatFlag()}
 	if len(v.key) > 0 {
 		fresh.key = wire.KeyHash(v.fleet, v.key)
 	}

@@ -215,7 +215,7 @@ func (t *Tasks) hookPriority(e *entry) Priority {
 func (t *Tasks) createHook(id shard.TaskID, s *Spec, x *Txn, notBefore int64) (uint32, *entry) {
 	i, p := t.keep(&entry{id: id, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
 		request: RequestHash(s), created: t.now, notBefore: notBefore, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
-		x: x, flags: flagRelated})
+		x: x, flags: flagRelated | t.formatFlag()})
 	t.storeSpecFields(p)
 	t.rec = shard.Record{Verb: shard.VerbSubmit, Actor: s.SubmittedBy, RequestDigest: p.request, Detail: s.Description}
 	t.move(i, p, t.waitingState(p), false)
