@@ -16,19 +16,19 @@ func checklist(since string) []string {
 		"Repeat the changes since the " + since + ": token revocations, cancellations, pauses, disabled fleets and schedule pauses. " +
 			"Lower each budget by what the provider has billed since.",
 
-		"At each target system, list the refunds and other undos since the " + since + ". Cancel their workflows with `quorate task cancel ID`, if the cluster has them. " +
+		"At each target system, list the refunds and other undos since the " + since + ". If the cluster has their workflows, or open tasks that would submit them, run `quorate task cancel ID` for each. " +
 			"Otherwise a verifier finds the charge, and a refunded order can complete unpaid.",
 
 		"At each target system, also list the effects since the " + since + " that have no verifier or no key of their own. " +
-			"Verification does not protect them. If a workflow with such an effect is open, or a restored task would submit it again, cancel that task and finish its work by hand.",
+			"They can run twice if their workflow is submitted again. Cancel the open tasks that would submit such a workflow.",
 
 		"Start the workers, including those of the verifiers. If the cluster is paused, run `quorate resume`. " +
 			fmt.Sprintf("For %d days, every new effect that has a verifier is verified before it runs. ", verificationDays) +
 			"This can take a minute at first, so an effect with a shorter deadline can time out without running.",
 
 		"Let the clients submit the lost work again under the same keys, and repeat the lost signals, answers and keyed messages. " +
-			"Leave out the work that you listed in steps 3 and 4. " +
-			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or by an undo of a map, a function or a child workflow: it would be refunded twice.",
+			"Leave out the work that you listed in steps 3 and 4, and finish it by hand. " +
+			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or by the undo of a step, a map, a function or a child workflow: it would be refunded twice.",
 
 		"Run `quorate task list --state unknown`. If an effect has no verifier, check its target system and run `quorate task resolve`.",
 
