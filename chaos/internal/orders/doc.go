@@ -26,6 +26,11 @@
 // a declared action, another task or a keyed message. Half of these payments have a verifier, and their errands are
 // submitted again after a restore. An operator resolves the others from the bank's books.
 //
+// # Rejected orders
+//
+// From ledger format 9, [Load.StartMistakes] also adds orders that pay a deposit and then fail. Their refund is an effect
+// with a verifier. All of them are submitted again after a restore.
+//
 // # Rules
 //
 //   - effect: No order or errand is paid twice. A completed order is paid, and one that was rolled back is refunded.
@@ -38,6 +43,7 @@
 //   - paused, limit: Nothing starts during a pause or beyond a limit, and the limits end empty.
 //   - books: A payment is charged at most once, and a charge is refunded at most once. It stands if and only if one of
 //     its callers has completed.
+//   - refund: The deposit of a rejected order is refunded at most once, also across restores.
 //   - blocked: Every scenario ends, so a retry never blocks its key.
 //   - tenant: A purged fleet leaves nothing to its next tenant.
 //   - operation, crash: No valid request fails permanently, and no worker exits.

@@ -49,6 +49,7 @@ type Load struct {
 	bank     bank
 	mistakes *mistakes
 	errands  *errands
+	refunds  *refunds
 	rents    *rents
 	checks   *tally.Tally
 	rng      *rand.Rand // seeds the customers
@@ -92,6 +93,7 @@ func Start(ctx context.Context, cfg Config) (*Load, error) {
 	l.bank.checks = l.checks
 	l.mistakes = &mistakes{report: cfg.Report, checks: l.checks, admin: admin, accounts: map[string]*account{}, stopWires: func() {}}
 	l.errands = &errands{report: cfg.Report, checks: l.checks, admin: admin, stopWorker: func() {}, paid: map[string]bool{}}
+	l.refunds = &refunds{report: cfg.Report, checks: l.checks, booked: map[string]bool{}, refunded: map[string]string{}}
 	if err := l.configure(ctx); err != nil {
 		admin.Close()
 		return nil, fmt.Errorf("orders: %w", err)
@@ -175,6 +177,7 @@ func (l *Load) startCustomers(ctx context.Context) {
 	if l.mistakes.enabled {
 		l.startCustomer(ctx, maxScenarioInterval, l.mistakes.startNext)
 		l.startCustomer(ctx, maxErrandInterval, l.placeErrand)
+		l.startCustomer(ctx, maxRejectedInterval, l.refunds.place)
 	}
 }
 
@@ -329,7 +332,7 @@ func (l *Load) Restore(ctx context.Context, completeUntil time.Time, restore fun
 	l.mu.Unlock()
 	err := l.rents.restoring(completeUntil)
 	restore()
-	err = errors.Join(err, l.errands.resubmit(ctx))
+	err = errors.Join(err, l.errands.resubmit(ctx), l.refunds.resubmit(ctx, l.admin))
 	l.startCustomers(ctx)
 	return errors.Join(err, l.resume(ctx)) // the data may be from a pause
 }

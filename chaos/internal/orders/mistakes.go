@@ -77,8 +77,8 @@ type scenario struct {
 	abandoned bool      // by a restore
 }
 
-// StartMistakes adds the scenarios of users' mistakes, and the errands. The cluster must also approve debit:bank,
-// wire:bank and remit:bank automatically.
+// StartMistakes adds the scenarios of users' mistakes, the errands and the rejected orders. The cluster must also
+// approve debit:bank, wire:bank, remit:bank, deposit:bank and refund:bank automatically.
 func (l *Load) StartMistakes(ctx context.Context) {
 	l.endCustomers()
 	l.mistakes.enabled = true

@@ -5,7 +5,7 @@ import "github.com/quorate/quorate/chaos/internal/tally"
 // rules has the names of the rules that the package documentation describes.
 var rules = []string{
 	"effect", "step", "key", "message", "lost", "unfinished", "completion", "paused", "limit", "books", "blocked", "tenant",
-	"operation", "crash",
+	"refund", "operation", "crash",
 }
 
 func newTally() *tally.Tally { return tally.New("orders", rules...) }

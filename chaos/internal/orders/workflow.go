@@ -99,6 +99,7 @@ func (l *Load) declare(app *durable.App) {
 	}, options...)
 	l.mistakes.declare(app, options)
 	l.errands.declare(app)
+	l.refunds.declare(app, options)
 	durable.Task(app, "shop:order", w.run)
 	durable.Keyed(app, chatCapability, l.chat)
 	durable.Task(app, "shop:invoice", func(context.Context, any) (bool, error) { return true, nil })

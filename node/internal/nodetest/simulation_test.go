@@ -149,7 +149,7 @@ func (s *simulation) drawOptions() nodetest.Options {
 		Latency: 10 * time.Millisecond, DiskFaults: true,
 		MaxFormat: func(string) uint8 { return ledger.FormatNow }, // so that AwaitReady accepts a held format
 		Config: func(cfg *node.Config) {
-			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank", "remit:bank", "pay:counter", "buy:tokens"}
+			cfg.AutoApprove = []string{"pay:bank", "debit:bank", "wire:bank", "remit:bank", "deposit:bank", "refund:bank", "pay:counter", "buy:tokens"}
 			cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3]
 			cfg.HoldFormat = int(s.heldFormat)
 			cfg.Now = offsetClock(&s.clocks, cfg.NodeID)
