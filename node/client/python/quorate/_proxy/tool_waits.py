@@ -181,8 +181,10 @@ def _may_resend(attempt: Attempt) -> bool:
 
 async def _any_done(futures: Sequence[concurrent.futures.Future[Any]], timeout: float | None = None) -> None:
     waiters = [asyncio.wrap_future(future) for future in futures]
+    if timeout is not None:  # that of asyncio.wait would count as a timeout of the program
+        waiters.append(asyncio.ensure_future(asyncio.sleep(timeout)))
     try:
-        await asyncio.wait(waiters, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
+        await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
     finally:
         for waiter in waiters:
             waiter.cancel()

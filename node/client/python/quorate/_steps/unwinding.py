@@ -7,6 +7,7 @@ itself then waits for the end of the attempt. The functions of the enclosing ste
 Invariants:
 
 - A function unwinds only when no operation inside it is busy, so no running step is cancelled and later repeated.
+- A pending asyncio timeout of the function gets a few seconds to expire first.
 - It sees the same as at the end of an attempt: its asyncio task is cancelled, and its operations and proxied calls raise.
 - Its outcome is neither saved nor delivered, so a framework cannot pass the interruption to a model.
 """
@@ -43,7 +44,7 @@ class Unwinding:
             return
         self._store.abandon_held(self._frame)
         with self._store.lock:
-            if not self._due.done():
+            if not (self._due.done() or self._frame.awaits_tool):
                 self._frame.unwinding = None
                 return
         if task and self._has_cancelled:

@@ -198,6 +198,15 @@ class Locks(Case):
 
         self.approve_first(self.start(handler))
 
+    def test_a_long_timeout_inside_the_lock(self) -> None:
+        lock = asyncio.Lock()
+
+        async def step(t: quorate.AsyncContext, refund: Refund, amount: int) -> str:
+            async with lock:
+                return await asyncio.wait_for(refund(amount), 10 * TIMEOUT)
+
+        self.approve_first(self.start_steps(step, FIRST_IS_LARGE))
+
     def test_a_lock_of_an_enclosing_step(self) -> None:
         lock = asyncio.Lock()
 
@@ -437,6 +446,15 @@ class AgentLoops(Case):
             self.calls["model"] += 1
 
         self.check(loop, model=1)
+
+    def test_a_short_timeout_still_expires(self) -> None:
+        async def loop(t: quorate.AsyncContext, refund: Refund) -> None:
+            try:
+                await asyncio.wait_for(refund(LARGE), 3)
+            except TimeoutError:
+                self.calls["timeout"] += 1
+
+        self.check(loop, timeout=1)
 
     def test_gather_that_returns_exceptions(self) -> None:
         async def loop(t: quorate.AsyncContext, refund: Refund) -> None:
