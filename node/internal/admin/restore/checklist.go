@@ -7,7 +7,7 @@ import (
 )
 
 // checklist returns the steps that follow a restore, in order. since names the end of the source's history.
-// docs/operate/backup.md has the same steps, word for word.
+// docs/operate/backup.md has the same steps, which a test compares.
 func checklist(since string) []string {
 	const verificationDays = task.VerificationPeriodMillis / (24 * 3_600_000)
 	return []string{
@@ -16,7 +16,8 @@ func checklist(since string) []string {
 		"Repeat the changes since the " + since + ": token revocations, cancellations, pauses, disabled fleets and schedule pauses. " +
 			"Lower each budget by what the provider has billed since.",
 
-		"At each target system, list the refunds and other undos since the " + since + ". If the cluster has their workflows, or open tasks that would submit them, run `quorate task cancel ID` for each. " +
+		"At each target system, list the refunds and other undos since the " + since + ". " +
+			"If the cluster has their workflows, or open tasks that would submit them, run `quorate task cancel ID` for each. " +
 			"Otherwise a verifier finds the charge, and a refunded order can complete unpaid.",
 
 		"At each target system, also list the effects since the " + since + " that have no verifier or no key of their own. " +
