@@ -2897,6 +2897,9 @@ const VerbTokenRemove = shard.VerbTokenRemove
 // VerbVerdict is [shard.VerbVerdict].
 const VerbVerdict = shard.VerbVerdict
 
+// VerbVerificationEnd is [shard.VerbVerificationEnd].
+const VerbVerificationEnd = shard.VerbVerificationEnd
+
 // VerbVerified is [shard.VerbVerified].
 const VerbVerified = shard.VerbVerified
 

@@ -27,6 +27,9 @@ type growthShard struct {
 	leader, replica *task.Tasks
 	replicated      int
 	backupFrom      int // the log's length at the latest announcement, which no backup overlaps
+
+	startMillis int64 // the time before the first entry; each entry takes a millisecond
+	verifying   bool  // in a verification period
 }
 
 // growthMessage is a command in transit.
@@ -42,6 +45,7 @@ type growthModel struct {
 	transit     []growthMessage
 	created     []*task.Declare      // without the tasks whose keys have expired
 	unanswered  map[task.StepRef]int // the step at which each Spawn was sent
+	effects     []verifiedEffect
 }
 
 // noRows is the checkpoint of a shard that writes none.
@@ -50,23 +54,23 @@ type noRows struct{}
 func (noRows) Get([]byte) ([]byte, bool, error)                 { return nil, false, nil }
 func (noRows) Scan(_, _ []byte, _ func(_, _ []byte) bool) error { return nil }
 
-func applyAt(t *task.Tasks, position int, cmd []byte) ledger.Outcome {
-	o, _ := t.Apply(ledger.At{Index: uint64(position + 1), Term: 1, TimeMillis: int64(position + 1)}, cmd, nil)
+func (g *growthShard) applyAt(t *task.Tasks, position int) ledger.Outcome {
+	o, _ := t.Apply(ledger.At{Index: uint64(position + 1), Term: 1, TimeMillis: g.startMillis + int64(position+1)}, g.log[position], nil)
 	return o
 }
 
-func newGrowthShard(shard uint32, log [][]byte) *growthShard {
+func newGrowthShard(shard uint32, startMillis int64, log [][]byte) *growthShard {
 	discard := func([]byte) {}
-	g := &growthShard{log: log, leader: task.NewTasks(shard, noRows{}, discard), replica: task.NewTasks(shard, noRows{}, discard)}
-	for i, cmd := range log {
-		applyAt(g.leader, i, cmd)
+	g := &growthShard{log: log, startMillis: startMillis, leader: task.NewTasks(shard, noRows{}, discard), replica: task.NewTasks(shard, noRows{}, discard)}
+	for i := range log {
+		g.applyAt(g.leader, i)
 	}
 	return g
 }
 
 func (g *growthShard) commit(c ledger.Command) ledger.Outcome {
 	g.log = append(g.log, c.Append(nil))
-	return applyAt(g.leader, len(g.log)-1, g.log[len(g.log)-1])
+	return g.applyAt(g.leader, len(g.log)-1)
 }
 
 func (s *sim) runGrowth() {
@@ -77,6 +81,8 @@ func (s *sim) runGrowth() {
 		switch choice := s.rng.IntN(200); {
 		case choice < 50:
 			m.request()
+		case choice < 55:
+			m.exercisePeriod()
 		case choice < 150:
 			m.deliver()
 		case choice < 170:
@@ -84,7 +90,7 @@ func (s *sim) runGrowth() {
 		case choice < 195:
 			g := m.groups[1+s.rng.IntN(len(m.groups)-1)]
 			for ; g.replicated < len(g.log) && !s.chance(16); g.replicated++ {
-				applyAt(g.replica, g.replicated, g.log[g.replicated])
+				g.applyAt(g.replica, g.replicated)
 			}
 		case choice < 199:
 			m.grow()
@@ -104,11 +110,21 @@ func (s *sim) runGrowth() {
 func (m *growthModel) announce(taskShards uint32) {
 	m.tracef("%d task shards", taskShards)
 	m.generations = append(slices.Clone(m.generations), taskShards)
-	for shard := uint32(len(m.groups)); shard <= taskShards; shard++ {
-		m.groups = append(m.groups, newGrowthShard(shard, nil))
-		for _, c := range (&task.Fence{Generations: m.generations}).InFormat(ledger.FormatNow) {
-			m.groups[shard].commit(c) // a fence with one generation is rejected
+	old := uint32(len(m.groups) - 1)
+	for shard := old + 1; shard <= taskShards; shard++ {
+		g := newGrowthShard(shard, 0, nil)
+		var fence task.Fence
+		if old > 0 {
+			parent := m.groups[1+(shard-1)%old]
+			fence = parent.leader.Fence()
+			g.startMillis = parent.leader.NowMillis()
+			g.verifying = parent.verifying
 		}
+		fence.Generations = m.generations
+		for _, c := range fence.InFormat(ledger.FormatNow) {
+			g.commit(c) // a fence with one generation is rejected
+		}
+		m.groups = append(m.groups, g)
 	}
 	for _, g := range m.groups[1:] {
 		g.backupFrom = len(g.log)
@@ -244,13 +260,15 @@ func (m *growthModel) restore() {
 	m.tracef("restore")
 	for shard := uint32(1); shard <= m.generations.TaskShards(); shard++ {
 		old := m.groups[shard]
-		g := newGrowthShard(shard, old.log[:old.backupFrom+m.rng.IntN(len(old.log)-old.backupFrom+1)])
+		g := newGrowthShard(shard, old.startMillis, old.log[:old.backupFrom+m.rng.IntN(len(old.log)-old.backupFrom+1)])
 		if m.plant != PlantRestoreUnfenced {
 			g.commit(&task.Fence{Generations: m.generations})
 		}
+		m.startPeriod(g)
 		g.backupFrom = len(g.log)
 		m.groups[shard] = g
 	}
+	m.markEffectsRestored()
 	m.transit = nil
 	clear(m.unanswered)
 	m.forgetDeleted()

@@ -28,6 +28,7 @@ const (
 	ruleRateLimit          = "rate-limit"
 	ruleSlotsFreed         = "slots-freed"
 	ruleUniqueKey          = "unique-key"
+	ruleVerificationPeriod = "verification-period"
 	ruleMessages           = "messages"
 	ruleSteps              = "steps"
 	ruleContent            = "content"
@@ -42,7 +43,7 @@ func newTally() *tally.Tally {
 	return tally.New("sim", ruleElectionSafety, ruleOneVote, ruleLogMatching, ruleLeaderCompleteness, ruleOneChange, ruleSameOrder,
 		ruleDigests, ruleVoteSynced, ruleEntriesSynced, ruleDurableOnMajority, ruleRejected, ruleLinearizableRead, ruleHandoff,
 		ruleReservation, ruleFleetLeader, ruleConcurrencyLimit, ruleRateLimit, ruleSlotsFreed, ruleUniqueKey, ruleMessages, ruleSteps,
-		ruleContent, ruleReopens, ruleConverges)
+		ruleContent, ruleReopens, ruleConverges, ruleVerificationPeriod)
 }
 
 // printChecks prints how often each rule was checked, and returns the rules that never were.

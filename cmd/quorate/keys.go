@@ -26,6 +26,8 @@ type clusterCmd struct {
 	Growth      growthCmd        `cmd:"" help:"Show or limit the growth of the number of task shards."`
 	Replication replicationCmd   `cmd:"" help:"Show or set the number of replicas per shard."`
 	Format      clusterFormatCmd `cmd:"" help:"Show the ledger format, or release its hold to finish an upgrade."`
+
+	Verification verificationCmd `cmd:"" help:"Show or end the verification of new effects after a restore."`
 }
 
 type rotateKeyCmd struct {

@@ -36,6 +36,7 @@ type recordFilter struct {
 	Person     string `help:"Filter by person: the actor, the approver, or someone behind a new task."`
 	Task       string `task:"" help:"Filter by task."`
 	Verb       string `help:"Filter by audit verb, such as submit or approve. For a task's action, use --can."`
+	Detail     string `env:"-" placeholder:"TEXT" help:"Filter by text in the detail. A caller's reason is not searched."`
 	Fleet      string `help:"Filter by fleet."`
 	From       string `help:"Start date (UTC) or time (RFC 3339)."`
 	To         string `help:"End date (UTC) or time (RFC 3339), exclusive."`
@@ -48,7 +49,7 @@ type recordFilter struct {
 
 func (c *recordFilter) filter() (api.AuditFilter, error) {
 	f := api.AuditFilter{AgentID: c.Agent, TaskID: c.Task, Verb: c.Verb, FleetID: c.Fleet, GuaranteeLevel: c.Guarantee, Shard: c.Shard,
-		RegulationRef: c.Regulation, SessionID: c.Session, Person: c.Person}
+		RegulationRef: c.Regulation, SessionID: c.Session, Person: c.Person, Detail: c.Detail}
 	var err error
 	if f.Action, f.Target, err = capability(c.Can); err != nil {
 		return f, err
@@ -75,6 +76,8 @@ type ledgerLogCmd struct {
 func (*ledgerLogCmd) Help() string {
 	return `--person matches a record's actor and approver. In the record that creates a task, it also matches the submitters of the task's ancestors, the authors of its schedule, and the fleet admins who created their tokens. Case is ignored, and ann matches ann@example.com.
 
+--verb verified --detail "says yes" lists the effects that a verifier found already done. The other answers are "says no", "says partly" and "says can't tell".
+
 A change to a control has the fields token_id, object, old and new. The table shows what differs, and --json both values. Webhooks never get the values, and the event stream has them only for callers that may read the audit log.
 
 This command, the event stream and webhooks show a caller's reason as text, or as [erased]. They add note_salt. The DIGEST in the record's [note N DIGEST] is the SHA-256 of that salt followed by the text.`
@@ -89,7 +92,7 @@ func (c *ledgerLogCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	if c.Stale {
 		ctx = api.WithStale(ctx)
 	}
-	unindexed := f.Person != "" || strings.Contains(c.Can+c.Verb, "*")
+	unindexed := f.Person != "" || f.Detail != "" || strings.Contains(c.Can+c.Verb, "*")
 	p, err := cl.Audit(ctx, f)
 	for err == nil && unindexed && p.NextCursor != "" && len(p.Records) < c.Limit { // a node returns a short page when its search time is up
 		found := p.Records

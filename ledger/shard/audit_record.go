@@ -127,6 +127,7 @@ const (
 	VerbAgentState      = "agent_state"
 	VerbAgentDeregister = "agent_deregister"
 	VerbClusterRestored = "cluster_restored" // written for the shard and for each interrupted task
+	VerbVerificationEnd = "verification_end" // written for the shard and for each released effect
 	VerbAuditFormat     = "audit_format"
 	VerbFormat          = "format"
 	VerbClockStep       = "clock_step"
@@ -295,6 +296,7 @@ var verbs = []string{
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
 	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust, VerbDismiss, VerbKeySend, VerbKeyDelete,
+	VerbVerificationEnd,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

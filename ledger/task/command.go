@@ -140,6 +140,7 @@ var commands = [256]commandInfo{
 
 	// Lost history
 	104: onTasks[Reconcile](shard.Format4),
+	109: onTasks[EndVerificationPeriod](shard.Format9),
 
 	97: onTasks[WithdrawVerdict](shard.Format4),
 

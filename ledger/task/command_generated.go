@@ -1400,6 +1400,23 @@ func (c *Reconcile) read(r *wire.Reader) {
 	c.ToMillis = r.Int()
 }
 
+const kindEndVerificationPeriod wire.Kind = 109
+
+func (*EndVerificationPeriod) CommandKind() wire.Kind { return kindEndVerificationPeriod }
+
+// Append implements Command.
+func (c *EndVerificationPeriod) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = wire.AppendInt(dst, c.LostUntilMillis)
+	dst = wire.AppendString(dst, c.By)
+	return dst
+}
+
+func (c *EndVerificationPeriod) read(r *wire.Reader) {
+	c.LostUntilMillis = r.Int()
+	c.By = r.Str()
+}
+
 const kindWithdrawVerdict wire.Kind = 97
 
 func (*WithdrawVerdict) CommandKind() wire.Kind { return kindWithdrawVerdict }

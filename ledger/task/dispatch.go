@@ -311,6 +311,8 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 		return t.clockStep(c)
 	case *Reconcile:
 		return t.peerLostHistory(c)
+	case *EndVerificationPeriod:
+		return t.endVerificationPeriod(c)
 	case *Fence:
 		return t.fence(c)
 	}

@@ -24,7 +24,8 @@ import (
 //   - That includes new effects: those that an old workflow calls as steps and, since format 8, those that an old task's
 //     handler submits through a client (restored_origin.go).
 //   - A client may also resubmit an effect whose idempotency key was lost. Since format 8, a new effect with a verify
-//     hook is therefore verified first for seven days, unless another cluster has sent it (store_lost_keys.go).
+//     hook is therefore verified first for seven days, unless another cluster has sent it (store_lost_keys.go). Since
+//     format 9, an administrator can end that period (restored_period.go).
 //   - References between the tasks of different shards are repaired; see reconcile.go.
 //
 // Tasks.restoredAt is the end of the latest loss in any shard, because one shard's lost tasks cause tasks in others.

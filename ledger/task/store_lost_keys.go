@@ -39,9 +39,10 @@ var (
 // that shards which are added later inherit the mark. A shard before format 8 rejects it.
 func StartVerificationPeriod() shard.Command { return &Fence{LostKeys: [][16]byte{anyVerifier}} }
 
-// VerificationPeriodEndMillis returns the end of the shard's latest verification period, or 0 if it had none.
+// VerificationPeriodEndMillis returns the end of the shard's latest verification period, or 0 if it had none or an
+// administrator has ended it.
 func (t *Tasks) VerificationPeriodEndMillis() int64 {
-	if !t.tracksOrigins() || !t.lostKeys[anyVerifier] {
+	if !t.tracksOrigins() || !t.lostKeys[anyVerifier] || t.periodWasEnded() {
 		return 0
 	}
 	return t.restoredAt + VerificationPeriodMillis

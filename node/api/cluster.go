@@ -223,6 +223,8 @@ type AuditFilter struct {
 	Cursor         string    `query:"cursor"`
 	// Person matches the actor, the approver, the requesters, and the creators of their tokens.
 	Person string `query:"person"`
+	// Detail matches text in the record's detail, but not in a caller's reason.
+	Detail string `query:"detail"`
 }
 
 // Record is one audit entry.

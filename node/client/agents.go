@@ -90,7 +90,7 @@ func (c *Client) Session(ctx context.Context, id string, held []api.Held, on fun
 }
 
 func auditQuery(f api.AuditFilter) url.Values {
-	q := query("agent_id", f.AgentID, "verb", f.Verb, "task_id", f.TaskID, "fleet_id", f.FleetID, "regulation_ref", f.RegulationRef, "person", f.Person,
+	q := query("agent_id", f.AgentID, "verb", f.Verb, "task_id", f.TaskID, "fleet_id", f.FleetID, "regulation_ref", f.RegulationRef, "person", f.Person, "detail", f.Detail,
 		"guarantee_level", f.GuaranteeLevel, "session_id", f.SessionID, "action", f.Action, "target", f.Target, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor)
 	if f.Shard >= 0 {
 		q.Set("shard", strconv.Itoa(f.Shard))

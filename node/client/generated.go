@@ -99,6 +99,9 @@ func (c *Client) SetGrowth(ctx context.Context, in api.Growth) (out api.Growth, 
 	return out, err
 }
 
+func (c *Client) VerificationPeriod(ctx context.Context) (out api.VerificationPeriod, err error) { return }
+func (c *Client) EndVerificationPeriod(ctx context.Context) (out api.VerificationPeriod, err error) { return }
+
 // ReleaseFormat calls POST /v1/cluster/format/release. Adopt the newest ledger format despite --hold-format. This cannot be undone.
 func (c *Client) ReleaseFormat(ctx context.Context) (out api.FormatStatus, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/cluster/format/release", nil, &out)

@@ -97,6 +97,7 @@ var Kinds = [256]KindInfo{
 	105: {"Grow", OwnerControl, 4},
 	106: {"GrowthLimit", OwnerControl, 4},
 	107: {"Fence", OwnerTask, 4},
+	109: {"EndVerificationPeriod", OwnerTask, 9},
 	110: {"ClusterRestored", OwnerShard, 1},
 	112: {"TokenPut", OwnerControl, 2},
 	113: {"TokenRemove", OwnerControl, 2},

@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
@@ -37,7 +38,7 @@ var verbs = []string{
 	ledger.VerbBlueprintRemove, ledger.VerbRestorePoint, ledger.VerbFleetAutonomy, ledger.VerbFleetRequirements,
 	ledger.VerbFleetReservations, ledger.VerbAgentOwner, ledger.VerbResourcePut, ledger.VerbResourceDelete,
 	ledger.VerbReport, ledger.VerbBackup, ledger.VerbBackupFailed, ledger.VerbNote, ledger.VerbOwnerChange,
-	ledger.VerbScheduleSkip,
+	ledger.VerbScheduleSkip, ledger.VerbVerificationEnd,
 }
 
 // checkVerb refuses a filter whose verb is unknown, because an empty result would suggest that nothing happened. A
@@ -86,7 +87,7 @@ func Selects(f *api.AuditFilter, r *api.Record) bool { return selects(f, r) }
 func selects(f *api.AuditFilter, r *api.Record) bool {
 	is := func(want, have string) bool { return want == "" || want == have }
 	action := matches(f.Action, r.Action) || task.ActionCovers(f.Action, r.Action)
-	return is(f.AgentID, r.AgentID) && matches(f.Verb, r.Verb) && is(f.TaskID, r.TaskID) && is(f.FleetID, r.FleetID) &&
+	return strings.Contains(r.Detail, f.Detail) && is(f.AgentID, r.AgentID) && matches(f.Verb, r.Verb) && is(f.TaskID, r.TaskID) && is(f.FleetID, r.FleetID) &&
 		is(f.SessionID, r.SessionID) && action && matches(f.Target, r.Target) &&
 		is(f.GuaranteeLevel, r.Guarantee) && (f.RegulationRef == "" || slices.Contains(r.RegulationRefs, f.RegulationRef)) &&
 		(f.From.IsZero() || !r.Time.Before(f.From)) && (f.To.IsZero() || r.Time.Before(f.To)) && (f.Person == "" || involves(r, f.Person))

@@ -62,7 +62,7 @@ func terms(f *api.AuditFilter) ([]merkle.Term, bool, error) {
 			f.Shard = int(id.Shard()) // all of a task's records are in its shard, except credential use
 		}
 	}
-	return list, len(list) > 0 || hasPattern || f.Person != "" || !f.From.IsZero() || !f.To.IsZero(), nil
+	return list, len(list) > 0 || hasPattern || f.Person != "" || f.Detail != "" || !f.From.IsZero() || !f.To.IsZero(), nil
 }
 
 // finder builds a page of search results using the index.

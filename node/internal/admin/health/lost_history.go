@@ -8,6 +8,8 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
+const endPeriodAdvice = "once all lost work is reconciled, a cluster administrator can let new effects run unverified: quorate cluster verification --end"
+
 // checkVerificationPeriod explains why new effects are verified, while that applies to a shard of this node.
 func (n *Health) checkVerificationPeriod(add route.AddCheck) {
 	var end int64
@@ -15,7 +17,7 @@ func (n *Health) checkVerificationPeriod(add route.AddCheck) {
 		replica.Machine.View(func(t *task.Tasks) { end = max(end, t.VerificationPeriodEndMillis()) })
 	}
 	if end > n.LedgerMillis() {
-		add(route.LayerVerification, "lost history", route.CheckOK, "", "after a loss of history, new effects that have a verifier are verified before their first run until %s",
+		add(route.LayerVerification, "lost history", route.CheckOK, endPeriodAdvice, "after a loss of history, new effects that have a verifier are verified before their first run until %s",
 			spec.TimeOf(end).Format(time.RFC3339))
 	}
 }

@@ -429,9 +429,8 @@ func (n *Health) whyUnknown(ctx context.Context, w *api.Why, t *api.Task, id led
 	default:
 		w.Summary = fmt.Sprintf("in doubt: %s held it at epoch %d and has not reported (%s)", t.AgentID, t.Epoch, t.LastError)
 	}
-	if t.VerifyTaskID != "" {
-		w.Details = append(w.Details, "asked: "+t.VerifyTaskID)
-	}
+	n.whyUnverified(ctx, w, t)
+	n.whyInPeriod(w, id)
 	if q.ActiveMillis > n.LedgerMillis() {
 		w.Details = append(w.Details, fmt.Sprintf(`an agent may still perform it until %s; "did not happen" is reliable only after that`, spec.TimeOf(q.ActiveMillis).Format(time.RFC3339)))
 	}

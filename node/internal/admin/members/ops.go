@@ -29,6 +29,10 @@ var (
 		ops.Operate, ops.ClusterWide, (*Members).SetGrowth, ops.Client("SetGrowth"))
 	_ = ops.Declare(Ops, "release_format", "POST /v1/cluster/format/release", "Adopt the newest ledger format despite --hold-format. This cannot be undone.",
 		ops.Operate, ops.ClusterWide, ops.NoInput((*upgrade.Negotiator).ReleaseFormat), ops.Client("ReleaseFormat"))
+	_ = ops.Declare(Ops, "verification_period", "GET /v1/cluster/verification", "Get the period after a restore in which new effects are verified before their first run.",
+		ops.View, ops.ByHandler, ops.NoInput((*Members).VerificationPeriod), ops.Client("VerificationPeriod"))
+	_ = ops.Declare(Ops, "end_verification_period", "POST /v1/cluster/verification/end", "End the verification of new effects, and run those that wait for it. Effects of restored tasks stay in doubt. This cannot be undone.",
+		ops.Operate, ops.ClusterWide, ops.NoInput((*Members).EndVerificationPeriod), ops.Client("EndVerificationPeriod"))
 	_ = ops.Declare(Ops, "promote_node", "POST /v1/nodes/{id}/promote", "Promote a caught-up joining node to a full member, or end a drain or maintenance.",
 		ops.Operate, ops.ClusterWide, (*Members).PromoteNode)
 	_ = ops.Declare(Ops, "maintain_node", "POST /v1/nodes/{id}/maintenance", "Put a node in maintenance. Its replicas are not moved, however long it is down.",

@@ -255,6 +255,8 @@ func (d *openAPIChecker) cluster() {
 	d.call(200, "set_growth", "PUT /v1/cluster/growth", `{"max_task_shards":16}`)
 	d.call(200, "set_replication", "PUT /v1/cluster/replication", `{"factor":3}`)
 	d.call(409, "set_replication", "PUT /v1/cluster/replication", `{"factor":5}`)
+	d.call(200, "verification_period", "GET /v1/cluster/verification", "")
+	d.call(200, "end_verification_period", "POST /v1/cluster/verification/end", "")
 	d.call(200, "release_format", "POST /v1/cluster/format/release", "")
 	d.call(200, "maintain_node", "POST /v1/nodes/n1/maintenance", "{}")
 	d.call(200, "promote_node", "POST /v1/nodes/n1/promote", "{}")

@@ -62,6 +62,8 @@ func (n *Tasks) bulkPage(ctx context.Context, in BulkInput) (out api.BulkResult,
 	b := &bulk{tasks: n, verb: bulkVerbs[in.Body.Verb], filter: in.TaskFilter, by: api.CallerOf(ctx).Name, reason: spec.SanitizeText(in.Body.Reason)}
 	if in.Body.Verb == api.BulkRetry && in.Retrying && n.canEndBackoffs() {
 		b.verb = bulkEndBackoff
+	} else if in.Body.Verb == api.BulkRetry && slices.Contains(in.States, "unknown") {
+		b.verb = bulkRetryUnknown()
 	}
 	at := bulkPosition{DryRun: in.Body.DryRun}
 	if err := n.openToken("bulk", in.Cursor, &at); err != nil || at.DryRun != in.Body.DryRun {
@@ -270,7 +272,10 @@ func (b *bulk) list(ctx context.Context, at *bulkPosition) (items []*bulkItem, n
 			items = append(items, &bulkItem{Task: t, id: id, target: id})
 		}
 	}
-	return items, page.NextCursor, nil
+	if slices.Contains(b.verb.states, "unknown") {
+		items, err = b.replaceUnknown(ctx, items)
+	}
+	return items, page.NextCursor, err
 }
 
 // commit sends the items' commands in one batch for each shard, and passes each item its last outcome.

@@ -180,6 +180,9 @@ func (n *Tasks) retryRoot(ctx context.Context, call retryCall, run runRetry) (ap
 // retryTarget applies the checks of [Tasks.Retry] to a failed task, and returns the single task whose retry covers it,
 // so that no interruption leaves a workflow half retried. It returns zero if that task is running again.
 func (n *Tasks) retryTarget(ctx context.Context, t *api.Task, id ledger.TaskID) (ledger.TaskID, error) {
+	if t.Role == task.RoleVerify.String() {
+		return id, nil
+	}
 	if stoppedInRollback(t) {
 		return n.failedUndo(t)
 	}

@@ -15,8 +15,16 @@ const maxBackoffSearch = 256
 
 func (n *Tasks) canEndBackoffs() bool { return n.FormatOf(spec.ControlShard) >= ledger.Format6 }
 
-// retryUnfinished ends the backoff of a task, and those of the descendants that it waits for.
+// retryUnfinished ends the backoff of a task, and those of the descendants that it waits for. For an unknown effect,
+// it retries a failed verifier instead.
 func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall) (api.Task, error) {
+	verifier, err := n.failedVerifier(ctx, t)
+	if err != nil {
+		return api.Task{}, err
+	}
+	if verifier != nil {
+		return n.retryVerifier(ctx, call, verifier)
+	}
 	ended, err := n.endBackoffsBelow(ctx, t, call)
 	switch {
 	case err != nil:
