@@ -107,3 +107,26 @@ func TestEndOfThePeriodNeedsFormat9(t *testing.T) {
 		t.Errorf("got %+v, want a rejection that leaves the period active", o)
 	}
 }
+
+// failWithRefund fails a workflow whose undo is an effect, and returns that effect.
+func (c *lossRun) failWithRefund(workflow shard.TaskID) shard.TaskID {
+	refund := c.declaration("pay", "", nil)
+	claim := c.claim(workflow)
+	c.must(workflow.Shard(), &SaveSteps{Claim: claim, Steps: []NewStep{{Name: "pay" + undoSuffix, Kind: StepUndo, Value: refund.Append(nil)}}})
+	c.must(workflow.Shard(), &EndAttempt{Fail: Fail{ID: workflow, Agent: "w", Epoch: claim.Epoch}, Observed: ObservedFailure})
+	c.wantState(workflow, shard.StateRollingBack)
+	return c.task(workflow).Txn.Rollback
+}
+
+func TestEndOfThePeriodKeepsTheUndoOfARestoredTaskInDoubt(t *testing.T) {
+	c := newLossRun(t, 1)
+	root := c.declare("root", nil)
+	c.restoreAll(1000)
+	c.now += newWorkWaitMillis
+	inherited := c.failWithRefund(c.spawn(root, "branch", false))
+	fresh := c.failWithRefund(c.declare("root", nil))
+	c.wantState(fresh, shard.StateUnknown)
+	c.endPeriod()
+	c.wantState(fresh, shard.StateReady)
+	c.wantState(inherited, shard.StateUnknown)
+}

@@ -99,12 +99,21 @@ func (c *Client) SetGrowth(ctx context.Context, in api.Growth) (out api.Growth, 
 	return out, err
 }
 
-func (c *Client) VerificationPeriod(ctx context.Context) (out api.VerificationPeriod, err error) { return }
-func (c *Client) EndVerificationPeriod(ctx context.Context) (out api.VerificationPeriod, err error) { return }
-
 // ReleaseFormat calls POST /v1/cluster/format/release. Adopt the newest ledger format despite --hold-format. This cannot be undone.
 func (c *Client) ReleaseFormat(ctx context.Context) (out api.FormatStatus, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/cluster/format/release", nil, &out)
+	return out, err
+}
+
+// VerificationPeriod calls GET /v1/cluster/verification. Get the period after a restore in which new effects are verified before their first run.
+func (c *Client) VerificationPeriod(ctx context.Context) (out api.VerificationPeriod, err error) {
+	err = c.call(ctx, requestTimeout, "GET", "/v1/cluster/verification", nil, &out)
+	return out, err
+}
+
+// EndVerificationPeriod calls POST /v1/cluster/verification/end. End the verification of new effects, and run those that wait for it. Effects of restored tasks stay in doubt. This cannot be undone.
+func (c *Client) EndVerificationPeriod(ctx context.Context) (out api.VerificationPeriod, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/cluster/verification/end", nil, &out)
 	return out, err
 }
 

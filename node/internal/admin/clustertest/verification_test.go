@@ -124,7 +124,7 @@ func TestAdministratorEndsTheVerificationPeriod(t *testing.T) {
 		wantMentions(c, doctor, err, "quorate cluster verification --end")
 
 		shop := c.ClientIn("shop", "ann", "admin")
-		c.ExpectCode("forbidden", nodetest.Err(shop.EndVerificationPeriod(ctx)))
+		c.ExpectCode("fleet_not_yours", nodetest.Err(shop.EndVerificationPeriod(ctx)))
 		wantPeriod(c, shop, api.VerificationActive)
 		for range 2 {
 			c.ExpectCode("", nodetest.Err(c.Admin.EndVerificationPeriod(ctx)))

@@ -17,7 +17,7 @@ func (n *Health) checkVerificationPeriod(add route.AddCheck) {
 		replica.Machine.View(func(t *task.Tasks) { end = max(end, t.VerificationPeriodEndMillis()) })
 	}
 	if end > n.LedgerMillis() {
-		add(route.LayerVerification, "lost history", route.CheckOK, endPeriodAdvice, "after a loss of history, new effects that have a verifier are verified before their first run until %s",
-			spec.TimeOf(end).Format(time.RFC3339))
+		add(route.LayerVerification, "lost history", route.CheckOK, "", "after a loss of history, new effects that have a verifier are verified before their first run until %s; %s",
+			spec.TimeOf(end).Format(time.RFC3339), endPeriodAdvice)
 	}
 }
