@@ -31,9 +31,13 @@ func checklist(since string) []string {
 			"Leave out the work that you listed in steps 3 and 4, and finish it by hand. " +
 			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or by the undo of a step, a map, a function or a child workflow: it would be refunded twice.",
 
-		"Run `quorate task list --state unknown`. If an effect has no verifier, check its target system and run `quorate task resolve`.",
+		"Run `quorate task list --state unknown`. If an effect has no verifier, check its target system and run `quorate task resolve`. " +
+			"If verifiers have failed, fix them and run `quorate task retry --state unknown`.",
 
 		"Run `quorate doctor`, which lists the scheduled times that the restore has skipped.",
+
+		"Reconcile the effects that were found already done: `quorate ledger log --verb verified --detail 'says yes'`. " +
+			"Once no lost work is left to submit or resolve, `quorate cluster verification --end` lets new effects run unverified.",
 	}
 }
 
