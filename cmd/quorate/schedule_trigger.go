@@ -3,8 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"time"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -14,36 +12,64 @@ type scheduleTriggerCmd struct {
 	scheduleFlags `embed:""`
 	Name          string  `arg:"" help:"Schedule name."`
 	Time          *string `env:"-" placeholder:"TIME" help:"A past time of the schedule, such as 2027-01-05T02:30:00+01:00. Default: an extra run now."`
-	JSON          bool    `name:"json" help:"Print JSON."`
+	From          *string `env:"-" placeholder:"TIME" help:"Trigger each past time from this one on."`
+	To            *string `env:"-" placeholder:"TIME" help:"End of the range, inclusive. Default: now."`
+	Skipped       bool    `env:"-" help:"Trigger the times that a restore skipped. --from and --to narrow them."`
+	DryRun        bool    `env:"-" help:"Only list the times of the range."`
+	Yes           bool    `short:"y" env:"-" help:"Do not ask for confirmation."`
+	JSON          bool    `name:"json" help:"Print JSON; for a range, one line per time."`
 }
 
 func (*scheduleTriggerCmd) Help() string {
-	return `Without --time, each call submits an extra run, whose scheduled time is the present. The regular runs are not affected.
+	return `Without a time or a range, each call submits an extra run, whose scheduled time is the present. The regular runs are not affected.
 
 With --time, the run has the idempotency key and the context that the schedule uses for that time. If that time has already run in this cluster, the command prints its task and submits nothing, as long as the fleet retains the key. A future time is rejected. After a restore, check first whether the lost cluster ran the time.
 
 The run starts even if the schedule is paused or its previous task is unfinished. It does not count for --overlap, and "quorate schedule get" does not list it.
 
+With --from or --skipped, the command prints the number of times, at most 10,000, and asks for confirmation. It then submits each time like --time, oldest first. --from uses the present cron expression. Unless the schedule has --overlap allow, the command waits for each run, and stops at one that does not complete.
+
+Repeat the command to continue. It waits for a run that is still unfinished, and does not retry a failed one; use "quorate task retry" for that. --skipped omits the times that were triggered or dismissed. --from reports a run that had failed, goes on, and exits with 1 at the end. It runs a time again if the fleet no longer retains its key, after one day by default.
+
 You are the task's submitter, so the rules for your own tasks apply. You must also be allowed to change the schedule, and to resume it if it is paused.`
 }
 
 func (c *scheduleTriggerCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	hasBound := c.From != nil || c.To != nil
+	if hasBound || c.Skipped || c.DryRun {
+		return c.runRange(ctx, con, cl)
+	}
 	in := api.ScheduleTrigger{Name: c.Name, FleetID: c.Fleet}
-	if c.Time != nil { // an unset shell variable must not start an extra run
-		at, err := time.Parse(time.RFC3339, *c.Time)
+	if c.Time != nil {
+		at, err := parseScheduleTime("time", c.Time)
 		if err != nil {
-			return usageError{fmt.Errorf("--time %q is not an RFC 3339 time, such as 2027-01-05T02:30:00+01:00", *c.Time)}
+			return err
 		}
 		in.Time = &at
 	}
 	verdict, err := cl.TriggerSchedule(ctx, in)
+	if err == nil && !verdict.Replayed {
+		c.warnOfOverlap(ctx, con, cl)
+	}
 	if err != nil || c.JSON {
 		return asJSON(con, verdict, err)
 	}
-	if verdict.Replayed {
-		return say(con.out, "%s (already submitted)\n", verdict.TaskID)
+	return say(con.out, "%s\n", describeTriggered(verdict))
+}
+
+// warnOfOverlap is silent if it cannot read the schedule, because the run has been submitted.
+func (c *scheduleTriggerCmd) warnOfOverlap(ctx context.Context, con console, cl *client.Client) {
+	s, err := cl.Schedule(ctx, c.Fleet, c.Name)
+	if err == nil && s.Overlap == api.OverlapSkip {
+		say(con.err, "warning: the schedule has overlap: skip, but a triggered run can overlap its other runs; --from and --skipped run several times one at a time\n")
 	}
-	return say(con.out, "%s\n", verdict.TaskID)
+}
+
+func describeTriggered(verdict api.SubmitVerdict) string {
+	if verdict.Replayed {
+		return verdict.TaskID + " (already submitted)"
+	}
+	return verdict.TaskID
 }
 
 type scheduleDismissCmd struct {
@@ -68,6 +94,7 @@ func describeSkipped(s *api.Schedule) []string {
 	return []string{
 		"skipped by a restore: " + s.SkippedByRestore.String(),
 		"if the lost cluster did not run a time: quorate schedule trigger " + name + " --time TIME",
+		"if it ran none of them: quorate schedule trigger " + name + " --skipped",
 		"to dismiss the rest: quorate schedule dismiss " + name,
 	}
 }

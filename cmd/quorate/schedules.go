@@ -16,7 +16,7 @@ type scheduleCmd struct {
 	Get     scheduleGetCmd     `cmd:"" help:"Show a schedule, its next times and its recent firings."`
 	Pause   schedulePauseCmd   `cmd:"" help:"Pause schedules. Their unfinished tasks continue."`
 	Resume  scheduleResumeCmd  `cmd:"" help:"Resume schedules. The times during the pause do not fire."`
-	Trigger scheduleTriggerCmd `cmd:"" help:"Submit one run of a schedule: an extra run now, or the run of a past time."`
+	Trigger scheduleTriggerCmd `cmd:"" help:"Submit an extra run of a schedule now, or backfill past times."`
 	Dismiss scheduleDismissCmd `cmd:"" help:"Stop reporting the times that a restore has skipped."`
 	Remove  scheduleRemoveCmd  `cmd:"" help:"Delete schedules. Their tasks are kept."`
 }
@@ -28,7 +28,7 @@ The level of a schedule's owner decides who can change, pause or delete it. Stor
 
 Resuming or deleting a paused schedule also needs the level of the admin who paused it.
 
-Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause, /resume, /dismiss and /trigger take an optional fleet_id in the body, and /trigger also a time.
+Over HTTP, PUT /v1/schedules/{name} creates or replaces a schedule. GET returns it with next_at, upcoming, recent, counts and any warning. DELETE keeps its tasks. Both take ?fleet_id=, as does the list at GET /v1/schedules, with limit and cursor. POST /v1/schedules/{name}/pause, /resume, /dismiss and /trigger take an optional fleet_id in the body, and /trigger also a time. GET /v1/schedules/{name}/times lists past times, selected by from, to and skipped.
 
 Schedules follow the median of the nodes' system clocks.
 

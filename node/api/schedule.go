@@ -8,10 +8,11 @@ import (
 
 // Limits of schedules.
 const (
-	MaxCronBytes       = 256  // a cron expression
-	MaxScheduleCatchUp = 1000 // missed times that one catch-up fires or counts
-	MaxRecentFirings   = 20   // entries of [Schedule.Recent]
-	MaxSkippedTimes    = 20   // entries of [SkippedTimes.Times]
+	MaxCronBytes       = 256   // a cron expression
+	MaxScheduleCatchUp = 1000  // missed times that one catch-up fires or counts
+	MaxRecentFirings   = 20    // entries of [Schedule.Recent]
+	MaxSkippedTimes    = 20    // entries of [SkippedTimes.Times]
+	MaxScheduleTimes   = 10000 // entries of [ScheduleTimes.Times]
 )
 
 // Values of [Schedule.Overlap] and [Schedule.Missed].
@@ -91,6 +92,21 @@ type ScheduleTrigger struct {
 	FleetID string     `json:"fleet_id,omitempty" doc:"Default: the token's fleet, or \"default\""`
 	Time    *time.Time `json:"time,omitempty" doc:"A past time of the schedule, whose run has the usual idempotency key. Default: an extra run at the present time"`
 	Extra   bool       `json:"extra,omitempty" doc:"The run is an extra one, and time may be any time. A request with the same time returns the same task"`
+}
+
+// ScheduleRange selects past times of a schedule. It needs From or Skipped.
+type ScheduleRange struct {
+	Name    string    `path:"name"`
+	FleetID string    `query:"fleet_id"`
+	From    time.Time `query:"from"`    // inclusive
+	To      time.Time `query:"to"`      // inclusive; zero: the present
+	Skipped bool      `query:"skipped"` // only the times that a restore skipped, and that nobody has triggered or dismissed
+}
+
+// ScheduleTimes are the times that a [ScheduleRange] selects.
+type ScheduleTimes struct {
+	Times      []time.Time `json:"times" doc:"Oldest first. A range with more than 10,000 times is rejected"`
+	Unfinished []string    `json:"unfinished,omitempty" doc:"With skipped, unless the schedule allows overlaps: the unfinished tasks of skipped times that were already triggered"`
 }
 
 // Firing is the outcome of one scheduled time, or of consecutive times that created no task for the same reason.

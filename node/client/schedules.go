@@ -19,6 +19,21 @@ func (c *Client) Schedules(ctx context.Context, f api.ScheduleFilter) (api.Sched
 	return get[api.SchedulePage](ctx, c, requestTimeout, "/v1/schedules", reading(ctx, q))
 }
 
+// ScheduleTimes lists past times of a schedule, for use with [Client.TriggerSchedule].
+func (c *Client) ScheduleTimes(ctx context.Context, r api.ScheduleRange) (api.ScheduleTimes, error) {
+	q := query("fleet_id", r.FleetID)
+	if !r.From.IsZero() {
+		q.Set("from", r.From.Format(time.RFC3339Nano))
+	}
+	if !r.To.IsZero() {
+		q.Set("to", r.To.Format(time.RFC3339Nano))
+	}
+	if r.Skipped {
+		q.Set("skipped", "true")
+	}
+	return get[api.ScheduleTimes](ctx, c, requestTimeout, "/v1/schedules/"+segment(r.Name)+"/times", q)
+}
+
 // RemoveSchedule deletes a schedule. Its tasks are kept.
 func (c *Client) RemoveSchedule(ctx context.Context, fleet, name string) error {
 	return c.call(ctx, requestTimeout, "DELETE", "/v1/schedules/"+segment(name)+"?"+query("fleet_id", fleet).Encode(), nil, nil)

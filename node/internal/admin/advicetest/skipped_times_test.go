@@ -11,15 +11,27 @@ import (
 )
 
 func init() {
-	settingCases = append(settingCases, adviceCase{"times that a restore skipped", single, skippedTimes})
+	settingCases = append(settingCases, adviceCase{"times that a restore skipped", single, skippedTimes},
+		adviceCase{"times that the lost cluster never ran", single, allSkippedTimes})
 }
 
-func skippedTimes(o *operator) {
+func restoreAfterThreeTimes(o *operator) {
 	o.ok(o.Admin.PutSchedule(o.ctx, api.Schedule{Name: "payroll", Cron: "@every 1m", Overlap: "allow", Task: job}))
 	backup := o.Backup()
 	o.Advance(3 * time.Minute)
 	o.Restore(node.RestoreConfig{Backup: backup})
 	o.warned("schedules")
+}
+
+func allSkippedTimes(o *operator) {
+	restoreAfterThreeTimes(o)
+	o.confirm("schedule trigger payroll --fleet default --skipped")
+	o.take("run", "job").complete("1")
+	o.cured("schedules")
+}
+
+func skippedTimes(o *operator) {
+	restoreAfterThreeTimes(o)
 	first := regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]+Z`).FindString(o.advice)
 	o.follow("schedule trigger", "TIME", first)
 	o.take("run", "job").complete("1")

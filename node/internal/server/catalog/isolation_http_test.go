@@ -63,6 +63,8 @@ func (f *fixture) requests(o *ops.Operation, agent string) (all []request) {
 			key += "&message=" + (&ledger.KeySend{IdempotencyKey: "first"}).MessageID().String()
 		}
 		queries = []string{key, key + "&fleet_id=" + f.fleet}
+	case "list_schedule_times":
+		queries = []string{"?skipped=true", "?skipped=true&fleet_id=" + f.fleet}
 	case "put_file":
 		queries = []string{fmt.Sprintf("?agent_id=%s&epoch=%d", f.agent, f.values["epoch"]), fmt.Sprintf("?agent_id=%s&epoch=%d", agent, f.values["epoch"])}
 	case "audit_proof":

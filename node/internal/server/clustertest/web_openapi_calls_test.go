@@ -314,6 +314,7 @@ func (d *openAPIChecker) collaboration() {
 	d.call(200, "resume_schedule", "POST /v1/schedules/nightly/resume", `{"fleet_id":"default"}`)
 	d.call(200, "trigger_schedule", "POST /v1/schedules/nightly/trigger", "")
 	d.call(200, "dismiss_schedule_times", "POST /v1/schedules/nightly/dismiss", "")
+	d.call(200, "list_schedule_times", "GET /v1/schedules/nightly/times?skipped=true", "")
 	d.call(200, "get_schedule", "GET /v1/schedules/nightly", "")
 	d.call(200, "list_schedules", "GET /v1/schedules", "")
 	d.call(204, "remove_schedule", "DELETE /v1/schedules/nightly", "")

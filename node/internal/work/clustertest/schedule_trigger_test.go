@@ -137,3 +137,29 @@ func TestTriggerNeedsTheRightToChangeTheSchedule(t *testing.T) {
 		c.ExpectCode("schedule_protected", nodetest.Err(ann.TriggerSchedule(ctx, own)))
 	})
 }
+
+func TestSkippedTimesListTheRunThatIsStillUnfinished(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1, Shards: 2}, func(t *testing.T, c *nodetest.Cluster) {
+		lost := putSchedule(c, api.Schedule{Name: "s", Cron: "@every 10s", Task: tick}).Upcoming[:4]
+		backup := c.Backup()
+		c.Advance(time.Until(lost[3]) + time.Second)
+		c.Restore(node.RestoreConfig{Backup: backup})
+		c.Advance(20 * time.Second) // a regular run is unfinished too
+		first := trigger(c, &lost[0]).TaskID
+		got := must(c.Admin.ScheduleTimes(t.Context(), api.ScheduleRange{Name: "s", Skipped: true, To: lost[2]}))(t)
+		if !slices.EqualFunc(got.Times, lost[1:3], time.Time.Equal) || !slices.Equal(got.Unfinished, []string{first}) {
+			t.Errorf("the skipped times are %+v, want %v and the task %s", got, lost[1:3], first)
+		}
+	})
+}
+
+func TestRangeOfTimesIsLimited(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
+		putSchedule(c, api.Schedule{Name: "s", Cron: "* * * * * *", Task: tick, Paused: new(true)})
+		r := api.ScheduleRange{Name: "s", From: time.Now().Truncate(time.Second).Add(-24 * time.Hour)}
+		r.To = r.From.Add((api.MaxScheduleTimes - 1) * time.Second)
+		expect(t, "times at the limit", len(must(c.Admin.ScheduleTimes(t.Context(), r))(t).Times), api.MaxScheduleTimes)
+		r.To = r.To.Add(time.Second)
+		c.ExpectCode("invalid_schedule", nodetest.Err(c.Admin.ScheduleTimes(t.Context(), r)))
+	})
+}

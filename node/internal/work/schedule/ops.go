@@ -32,6 +32,8 @@ var (
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Resume, ops.Client("ResumeSchedule"))
 	_ = ops.Declare(Ops, "trigger_schedule", "POST /v1/schedules/{name}/trigger", "Submit one run of a schedule as the caller: that of a past scheduled time, or an extra run.",
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Trigger)
+	_ = ops.Declare(Ops, "list_schedule_times", "GET /v1/schedules/{name}/times", "List the past times of a schedule in a range, or those that a restore has skipped.",
+		ops.View, ops.IntoFleet("FleetID"), (*Service).Times)
 	_ = ops.Declare(Ops, "dismiss_schedule_times", "POST /v1/schedules/{name}/dismiss", "Stop reporting the times of a schedule that a restore has skipped.",
 		ops.Submit, ops.IntoFleet("FleetID"), (*Service).Dismiss, ops.Client("DismissScheduleTimes"))
 	_ = ops.Declare(Ops, "remove_schedule", "DELETE /v1/schedules/{name}", "Delete a schedule. Its tasks are kept.",

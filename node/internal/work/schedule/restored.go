@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/quorate/quorate/ledger"
@@ -31,6 +32,11 @@ type span struct {
 	Last  int64 `json:"last"`
 }
 
+// allTimes contains every scheduled time.
+var allTimes = span{Last: math.MaxInt64}
+
+func (s span) contains(t int64) bool { return s.First <= t && t <= s.Last }
+
 // restoredSpans returns the times that restores have skipped, oldest first. It includes those of Recent, because
 // a leader before format 8 stores no others.
 func (p *progress) restoredSpans() []span {
@@ -47,13 +53,14 @@ func (p *progress) restoredSpans() []span {
 }
 
 // unreviewed returns the oldest times of the spans that nobody has triggered or dismissed, up to limit.
-func (s *schedule) unreviewed(spans []span, limit int) (list []int64) {
+// It omits the times outside within.
+func (s *schedule) unreviewed(spans []span, within span, limit int) (list []int64) {
 	for _, x := range spans {
 		times := s.timesWith(x.First, x.Last)
 		if times == nil { // the expression has changed twice since
 			continue
 		}
-		for t := times.Next(max(x.First-1, s.Reviewed)); t <= x.Last && len(list) < limit; t = times.Next(t) {
+		for t := times.Next(max(x.First-1, within.First-1, s.Reviewed)); t <= min(x.Last, within.Last) && len(list) < limit; t = times.Next(t) {
 			if !slices.Contains(s.Triggered, t) {
 				list = append(list, t)
 			}
@@ -64,7 +71,7 @@ func (s *schedule) unreviewed(spans []span, limit int) (list []int64) {
 
 // describeSkipped counts the unreviewed times and names the oldest. It returns nil if there are none.
 func (s *schedule) describeSkipped(spans []span, named int) *api.SkippedTimes {
-	list := s.unreviewed(spans, api.MaxScheduleCatchUp+1)
+	list := s.unreviewed(spans, allTimes, api.MaxScheduleCatchUp+1)
 	if len(list) == 0 {
 		return nil
 	}
@@ -114,7 +121,7 @@ func (s *Service) checkRestored(ctx context.Context, visible []*control.Resource
 		if spans[id{x.Fleet, x.Name}] == nil {
 			continue
 		}
-		if one, e := decode(x); e == nil && len(one.unreviewed(spans[one.id], 1)) > 0 {
+		if one, e := decode(x); e == nil && len(one.unreviewed(spans[one.id], allTimes, 1)) > 0 {
 			byFleet[x.Fleet] = append(byFleet[x.Fleet], one)
 		}
 	}
@@ -125,8 +132,9 @@ func (s *Service) checkRestored(ctx context.Context, visible []*control.Resource
 		}
 		first := list[0]
 		name := advice.Quote(first.Name) + advice.Flag("fleet", fleet)
-		// The hint fills in no time, because pasting it would repeat an effect that has no verifier.
-		hint := fmt.Sprintf("check which of them the lost cluster ran; quorate schedule trigger %s --time TIME runs a time; run quorate schedule dismiss %[1]s for the rest", name)
+		// The hint fills in no time, because pasting it would repeat an effect that has no verifier. --skipped asks first.
+		hint := fmt.Sprintf("check which of them the lost cluster ran; quorate schedule trigger %s --time TIME runs a time; "+
+			"quorate schedule trigger %[1]s --skipped runs them all; run quorate schedule dismiss %[1]s for the rest", name)
 		add.In(fleet)(route.LayerCoordination, "schedules", route.CheckWarn, hint, "a restore skipped times of %d of %d schedules%s", len(list), len(visible), text)
 	}
 	return len(byFleet) > 0

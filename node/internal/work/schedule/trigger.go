@@ -132,7 +132,7 @@ const maxTriggered = 256
 
 // markTriggered ends the report of a time, if a restore has skipped it.
 func (s *Service) markTriggered(ctx context.Context, one *schedule, spans []span, at int64) error {
-	skipped := slices.ContainsFunc(spans, func(x span) bool { return x.First <= at && at <= x.Last })
+	skipped := slices.ContainsFunc(spans, func(x span) bool { return x.contains(at) })
 	if !skipped || s.FormatOf(spec.ControlShard) < ledger.Format8 {
 		return nil
 	}
@@ -145,7 +145,7 @@ func (s *Service) markTriggered(ctx context.Context, one *schedule, spans []span
 		current.Reviewed = d.Reviewed
 		current.Triggered = d.Triggered
 		through := spans[len(spans)-1].Last
-		if left := current.unreviewed(spans, 1); len(left) > 0 {
+		if left := current.unreviewed(spans, allTimes, 1); len(left) > 0 {
 			through = left[0] - 1
 		}
 		d.review(through)
