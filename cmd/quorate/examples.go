@@ -172,7 +172,7 @@ var examples = map[string][]string{
 	"ledger prove":      {"quorate ledger prove 1/42 > record.proof"},
 	"ledger checkpoint": {"quorate ledger checkpoint > audit.checkpoint"},
 	"ledger erase":      {`quorate ledger erase "$TASK" --reason 'GDPR erasure request'`},
-	"ledger retention":  {"quorate ledger retention --fleet prod --tasks 7d --records 90d"},
+	"ledger retention":  {"quorate ledger retention --fleet prod --tasks 7d --records 90d", "quorate ledger retention --fleet pii --tasks 24h --keys 24h --dead-letters 24h --extension 0"},
 	"ledger archive":    {"quorate ledger archive", "quorate ledger archive --list"},
 	"ledger keys":       {"quorate ledger keys > trusted.keys"},
 
@@ -182,12 +182,13 @@ var examples = map[string][]string{
 	"keyed list":   {"quorate keyed list chat:user"},
 	"keyed delete": {"quorate keyed delete chat:user user-7 --cancel", "quorate keyed delete chat:user user-7 --erase --reason request-114"},
 
-	"schedule put":     {`quorate schedule put nightly export:all --cron "30 2 * * *" --zone Europe/Berlin`, `quorate schedule put poll:inbox --cron "@every 90s"`},
-	"schedule list":    {"quorate schedule list --fleet payments"},
-	"schedule get":     {"quorate schedule get nightly"},
-	"schedule pause":   {"quorate schedule pause nightly"},
-	"schedule resume":  {"quorate schedule resume nightly"},
-	"schedule trigger": {"quorate schedule trigger nightly", "quorate schedule trigger nightly --time 2027-01-05T02:30:00+01:00"},
+	"schedule put":    {`quorate schedule put nightly export:all --cron "30 2 * * *" --zone Europe/Berlin`, `quorate schedule put poll:inbox --cron "@every 90s"`},
+	"schedule list":   {"quorate schedule list --fleet payments"},
+	"schedule get":    {"quorate schedule get nightly"},
+	"schedule pause":  {"quorate schedule pause nightly"},
+	"schedule resume": {"quorate schedule resume nightly"},
+	"schedule trigger": {"quorate schedule trigger nightly", "quorate schedule trigger nightly --time 2027-01-05T02:30:00+01:00",
+		"quorate schedule trigger nightly --from 2027-01-01T00:00:00Z --to 2027-01-08T00:00:00Z", "quorate schedule trigger nightly --skipped"},
 	"schedule dismiss": {"quorate schedule dismiss nightly"},
 	"schedule remove":  {"quorate schedule remove nightly"},
 

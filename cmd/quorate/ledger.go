@@ -383,6 +383,7 @@ type retentionCmd struct {
 	Tasks       *time.Duration `placeholder:"DURATION" help:"How long to keep finished tasks; 0 keeps them forever."`
 	Keys        *time.Duration `placeholder:"DURATION" help:"How long to keep idempotency keys and their tasks; 0 keeps them forever."`
 	DeadLetters *time.Duration `env:"-" placeholder:"DURATION" help:"How long to keep dead letters and their descendants; 0 keeps them forever. Default: 14 days, or --tasks if that is longer."`
+	Extension   *time.Duration `env:"-" placeholder:"DURATION" help:"How much longer an active session or dependent may keep a task; 0 means not at all. Default: that of fleet *, or 30 days."`
 	Records     *time.Duration `placeholder:"DURATION" help:"How long to keep audit records before archiving them (see quorate start --archive-dir); 0 never archives them."`
 	Archive     bool           `default:"true" negatable:"" help:"With --records, archive expired records. --no-archive deletes them instead."`
 	Remove      bool           `help:"Remove the fleet's settings, so that the defaults apply."`
@@ -390,12 +391,18 @@ type retentionCmd struct {
 	JSON        bool           `name:"json" help:"Print JSON."`
 }
 
+func (*retentionCmd) Help() string {
+	return `A task outlives its period while its session, or a task that runs after it, is unfinished or has finished within that period. --extension limits that delay. With --extension 0, a batch that runs for longer than the period loses its early results.
+
+A task also stays while a workflow needs its result, or while its unfinished session may roll it back. "quorate task why" says what keeps a task, and "quorate ledger erase" removes its data at once.`
+}
+
 func (c *retentionCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	setsTasks := c.Tasks != nil || c.Keys != nil || c.DeadLetters != nil
+	setsTasks := cmp.Or(c.Tasks, c.Keys, c.DeadLetters, c.Extension) != nil
 	if c.Remove && (setsTasks || c.Records != nil) {
-		return usageError{errors.New("--remove cannot be combined with --tasks, --keys, --dead-letters or --records")}
+		return usageError{errors.New("--remove cannot be combined with --tasks, --keys, --dead-letters, --extension or --records")}
 	}
-	for _, d := range []*time.Duration{c.Tasks, c.Keys, c.DeadLetters, c.Records} {
+	for _, d := range []*time.Duration{c.Tasks, c.Keys, c.DeadLetters, c.Extension, c.Records} {
 		if d != nil && *d%time.Millisecond != 0 {
 			return usageError{fmt.Errorf("%v is not a whole number of milliseconds", *d)}
 		}
@@ -413,6 +420,9 @@ func (c *retentionCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	p, err := cl.Retentions(ctx)
 	if err != nil {
 		return err
+	}
+	if c.Extension != nil && p.DefaultExtensionMillis == nil {
+		return api.Errorf(409, 5, "upgrade_not_finished", api.RetryNo, "the node's release does not support --extension").WithHint("upgrade every node to 0.6.0 or later")
 	}
 	if setsTasks {
 		set, err := cl.SetRetention(ctx, c.changed(&p))
@@ -439,15 +449,24 @@ func printRetentions(con console, p *api.RetentionPage) error {
 		}
 		return formatRetention(*millis)
 	}
+	extension := func(millis *int64) string {
+		if millis == nil { // likewise
+			return "-"
+		}
+		return (time.Duration(*millis) * time.Millisecond).String()
+	}
 	var rows [][]string
 	for _, r := range p.Retentions {
-		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), deadLetters(r.DeadLettersKeptMillis), dash(r.By), utcTime(*r.SetAt)})
+		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), deadLetters(r.DeadLettersKeptMillis),
+			extension(r.EffectiveExtensionMillis), dash(r.By), utcTime(*r.SetAt)})
 	}
-	rows = append(rows, []string{"(default)", formatRetention(p.DefaultMillis), formatRetention(p.DefaultMillis), deadLetters(p.DefaultDeadLettersMillis), "-", "-"})
+	rows = append(rows, []string{"(default)", formatRetention(p.DefaultMillis), formatRetention(p.DefaultMillis), deadLetters(p.DefaultDeadLettersMillis),
+		extension(p.DefaultExtensionMillis), "-", "-"})
 	if p.EffectKeysMillis > 0 {
-		rows = append(rows, []string{"(effects)", "-", formatRetention(p.EffectKeysMillis), "-", "-", "-"})
+		rows = append(rows, []string{"(effects)", "-", formatRetention(p.EffectKeysMillis), "-", "-", "-", "-"})
 	}
-	table(con.out, "FLEET TASKS KEYS DEAD-LETTERS BY SET", rows)
+	table(con.out, "FLEET TASKS KEYS DEAD-LETTERS EXTENSION BY SET", rows)
+	say(con.err, "an active session or dependent keeps a task for up to EXTENSION longer; quorate ledger erase removes a task's data at once\n")
 	if len(p.Records) == 0 {
 		return nil
 	}
@@ -480,6 +499,9 @@ func (c *retentionCmd) changed(p *api.RetentionPage) api.Retention {
 	}
 	if c.DeadLetters != nil {
 		r.DeadLettersMillis = new(c.DeadLetters.Milliseconds())
+	}
+	if c.Extension != nil { // otherwise the cluster keeps the stored value
+		r.ExtensionMillis = new(c.Extension.Milliseconds())
 	}
 	return r
 }

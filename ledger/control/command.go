@@ -51,6 +51,9 @@ type commandInfo struct {
 // commands lists each kind with the format that introduced it; see "Add a command" in package ledger. The numbers are part
 // of the encoding. Package codecgen derives the constants, such as kindNodeUp, the plain codecs and wire.Kinds from the rows.
 var commands = [256]commandInfo{
+	// The extension of retention
+	kindFleetRetentionFormat9: onControl(shard.Format9, (*Control).fleetRetention),
+
 	// Dead letters
 	kindFleetRetentionFormat6: onControl(shard.Format6, (*Control).fleetRetention),
 

@@ -3,5 +3,5 @@ package control
 import "reflect"
 
 func init() {
-	fieldsAfterFormat2[reflect.TypeFor[FleetRetention]()] = []string{"DeadLetterMillis"}
+	fieldsAfterFormat2[reflect.TypeFor[FleetRetention]()] = []string{"DeadLetterMillis", "ExtensionMillis"}
 }

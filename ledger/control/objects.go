@@ -122,6 +122,9 @@ func (c *Control) describePolicy(o Object) (by, value string) {
 		if millis, stated := x.StatedDeadLetterMillis(); stated {
 			fields = append(fields, "dead_letters_ms", millis)
 		}
+		if millis, stated := x.StatedExtensionMillis(); stated {
+			fields = append(fields, "extension_ms", millis)
+		}
 		return x.By, jsonObject(fields...)
 	case rowRecords:
 		x := c.recordRetentions.get(o.key)

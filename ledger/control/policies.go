@@ -69,7 +69,14 @@ type Retention struct {
 
 	// DeadLetterMillis is the period of dead letters, or one of the values below. Since format 6.
 	DeadLetterMillis int64
+
+	// ExtensionMillis is the longest time for which a task's session or dependents keep it beyond its period,
+	// or NoExtension. 0: the setting states none. Since format 9.
+	ExtensionMillis int64
 }
+
+// NoExtension is the ExtensionMillis of a setting under which sessions and dependents keep no task.
+const NoExtension = -1
 
 // The values of DeadLetterMillis that are no period.
 const (
@@ -81,6 +88,7 @@ const (
 const (
 	kindFleetRetention        wire.Kind = 91
 	kindFleetRetentionFormat6 wire.Kind = 49 // a FleetRetention with DeadLetterMillis
+	kindFleetRetentionFormat9 wire.Kind = 93 // a FleetRetention with ExtensionMillis
 )
 
 // FleetRetention sets or removes a fleet's [Retention]. A fleet without one uses the [EveryFleet]
@@ -95,9 +103,15 @@ type FleetRetention struct {
 	// DeadLetterMillis is as in [Retention]. A setting from before format 6 keeps its meaning while its task period
 	// is unchanged and this is DeadLettersUnstated.
 	DeadLetterMillis int64
+
+	// ExtensionMillis is as in [Retention]. 0 keeps the stored value, so that an older client cannot lift a limit.
+	ExtensionMillis int64
 }
 
 func (c *FleetRetention) CommandKind() wire.Kind {
+	if c.ExtensionMillis != 0 {
+		return kindFleetRetentionFormat9
+	}
 	if c.DeadLetterMillis != DeadLettersLikeTasks {
 		return kindFleetRetentionFormat6
 	}
@@ -108,30 +122,43 @@ func (c *FleetRetention) CommandKind() wire.Kind {
 func (c *FleetRetention) Append(dst []byte) []byte {
 	dst = wire.AppendBool(wire.AppendString(wire.AppendHead(dst, c.CommandKind()), c.Fleet), c.Remove)
 	dst = wire.AppendString(wire.AppendInt(wire.AppendInt(dst, c.TaskMillis), c.KeyMillis), c.By)
-	return appendDeadLetterMillis(dst, c.DeadLetterMillis)
+	return appendOptionalPeriods(dst, c.DeadLetterMillis, c.ExtensionMillis)
 }
 
 func (c *FleetRetention) read(r *wire.Reader) {
 	c.Fleet, c.Remove = r.Str(), r.Bool()
 	c.TaskMillis, c.KeyMillis, c.By = r.Int(), r.Int(), r.Str()
-	if wire.Kind(r.Data[1]) == kindFleetRetentionFormat6 {
-		c.DeadLetterMillis = readDeadLetterMillis(r)
+	switch wire.Kind(r.Data[1]) {
+	case kindFleetRetentionFormat6:
+		c.DeadLetterMillis = readLastPeriod(r)
+	case kindFleetRetentionFormat9:
+		c.DeadLetterMillis = r.Int()
+		c.ExtensionMillis = readLastPeriod(r)
 	}
 }
 
-func appendDeadLetterMillis(dst []byte, millis int64) []byte {
-	if millis == DeadLettersLikeTasks {
-		return dst
+// appendOptionalPeriods omits trailing zeros, so that a setting without the newer periods has its older encoding.
+func appendOptionalPeriods(dst []byte, deadLetters, extension int64) []byte {
+	switch {
+	case extension != 0:
+		return wire.AppendInt(wire.AppendInt(dst, deadLetters), extension)
+	case deadLetters != DeadLettersLikeTasks:
+		return wire.AppendInt(dst, deadLetters)
 	}
-	return wire.AppendInt(dst, millis)
+	return dst
 }
 
-func readDeadLetterMillis(r *wire.Reader) int64 {
+func readLastPeriod(r *wire.Reader) int64 {
 	millis := r.Int()
-	if r.Err == nil && millis == DeadLettersLikeTasks {
-		r.Fail("the period of dead letters is zero")
+	if r.Err == nil && millis == 0 {
+		r.Fail("the last optional period is zero")
 	}
 	return millis
+}
+
+// StatedExtensionMillis returns the extension that the setting states, if any. 0 means no extension.
+func (p *Retention) StatedExtensionMillis() (millis int64, stated bool) {
+	return max(p.ExtensionMillis, 0), p.ExtensionMillis != 0
 }
 
 // StatedDeadLetterMillis returns the period that the setting states for dead letters, if any. 0 means forever.
@@ -160,6 +187,10 @@ func (c *Control) fleetRetention(x *FleetRetention) shard.Outcome {
 	if keepsEarlierPeriod && p.DeadLetterMillis == DeadLettersUnstated {
 		p.DeadLetterMillis = DeadLettersLikeTasks
 	}
+	p.ExtensionMillis = x.ExtensionMillis
+	if old != nil && x.ExtensionMillis == 0 { // only a row of format 9 has one
+		p.ExtensionMillis = old.ExtensionMillis
+	}
 	return setPolicy(&c.retentions, &p, policyChange{"a retention policy", shard.VerbFleetRetention, x.By, x.Remove})
 }
 
@@ -173,6 +204,9 @@ func (p *Retention) validate() string {
 	if millis, _ := p.StatedDeadLetterMillis(); bad(millis) || p.DeadLetterMillis < DeadLettersForever {
 		return fmt.Sprintf("the retention of dead letters is %d ms; it must be 0 (forever) or %d to %d ms", p.DeadLetterMillis, MinRetentionMillis, int64(MaxRetentionMillis))
 	}
+	if p.ExtensionMillis < NoExtension || p.ExtensionMillis > MaxRetentionMillis {
+		return fmt.Sprintf("the extension is %d ms; it must be 0 (none) to %d ms", p.ExtensionMillis, int64(MaxRetentionMillis))
+	}
 	return ""
 }
 
@@ -184,19 +218,26 @@ func (p *Retention) detail(removed bool) string {
 	if millis, stated := p.StatedDeadLetterMillis(); stated {
 		detail += fmt.Sprintf(", dead letters %d ms", millis)
 	}
+	if millis, stated := p.StatedExtensionMillis(); stated {
+		detail += fmt.Sprintf(", extension %d ms", millis)
+	}
 	return detail
 }
 
 func (p *Retention) append(dst []byte) []byte {
 	dst = wire.AppendInt(wire.AppendInt(wire.AppendString(dst, p.Fleet), p.TaskMillis), p.KeyMillis)
-	return appendDeadLetterMillis(wire.AppendInt(wire.AppendString(dst, p.By), p.SetMillis), p.DeadLetterMillis)
+	return appendOptionalPeriods(wire.AppendInt(wire.AppendString(dst, p.By), p.SetMillis), p.DeadLetterMillis, p.ExtensionMillis)
 }
 
 func (p *Retention) read(r *wire.Reader) {
 	p.Fleet, p.TaskMillis, p.KeyMillis = r.Str(), r.Int(), r.Int()
 	p.By, p.SetMillis = r.Str(), r.Int()
-	if r.Err == nil && len(r.Rest()) > 0 {
-		p.DeadLetterMillis = readDeadLetterMillis(r)
+	if r.Err != nil || len(r.Rest()) == 0 {
+		return
+	}
+	p.DeadLetterMillis = r.Int()
+	if p.DeadLetterMillis == DeadLettersLikeTasks || len(r.Rest()) > 0 {
+		p.ExtensionMillis = readLastPeriod(r)
 	}
 }
 

@@ -78,7 +78,8 @@ func (s *controlScript) controlCommand(t *testing.T, name string) shard.Command 
 	case "opinion":
 		return &AgentOpinion{About: agent, From: s.Text("from", ""), Rating: uint32(s.Num("rating", 0)), Claims: []byte(s.Text("claims", "")), By: s.Text("by", "")}
 	case "retention":
-		return &FleetRetention{Fleet: s.Text("fleet", ""), Remove: s.Args["remove"] != "", TaskMillis: s.Num("tasks", 0), KeyMillis: s.Num("keys", 0), By: s.Text("by", "")}
+		return &FleetRetention{Fleet: s.Text("fleet", ""), Remove: s.Args["remove"] != "", TaskMillis: s.Num("tasks", 0), KeyMillis: s.Num("keys", 0), By: s.Text("by", ""),
+			ExtensionMillis: s.Num("extension", 0)}
 	case "autonomy":
 		return &FleetAutonomy{Fleet: s.Text("fleet", ""), Remove: s.Args["remove"] != "", Score: uint32(s.Num("score", 0)), By: s.Text("by", "")}
 	case "records":

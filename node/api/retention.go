@@ -15,6 +15,9 @@ type Retention struct {
 	DeadLettersMillis     *int64 `json:"dead_letters_ms,omitempty" doc:"Same range as tasks_ms. If absent, dead letters keep the period that they would have without this setting, normally 14 days, or tasks_ms if that is longer"`
 	DeadLettersKeptMillis *int64 `json:"dead_letters_kept_ms,omitempty" doc:"In a listing, the period that applies to dead letters; 0 means forever"`
 	Warning               string `json:"warning,omitempty" doc:"Set if the setting shortens the period of dead letters without stating it"`
+
+	ExtensionMillis          *int64 `json:"extension_ms,omitempty" doc:"The longest time for which a task's session or dependents keep it beyond its period: 0 (not at all) to 100 years. If absent, the stored value is kept. A setting that never had one follows *, or else has 30 days"`
+	EffectiveExtensionMillis *int64 `json:"effective_extension_ms,omitempty" doc:"In a listing, the extension that applies"`
 }
 
 // RecordRetention sets how long a fleet's audit records stay in the journals before they are
@@ -35,6 +38,7 @@ type RetentionPage struct {
 	DefaultMillis int64             `json:"default_ms" doc:"The responding node's default for fleets without a setting (--task-retention); 0 means forever"`
 
 	DefaultDeadLettersMillis *int64 `json:"default_dead_letters_ms,omitempty" doc:"Like default_ms, for dead letters"`
+	DefaultExtensionMillis   *int64 `json:"default_extension_ms,omitempty" doc:"The extension for sessions and dependents if no setting states one"`
 
 	EffectKeysMillis int64 `json:"effect_keys_ms,omitempty" doc:"The responding node's minimum retention for keys of exactly_once tasks in every fleet (--effect-key-retention); absent means forever"`
 }

@@ -31,6 +31,7 @@
 //   - approval: A task runs only after enough people other than its submitter have approved it.
 //   - erasure: An erased tree keeps no text, and another tree loses none.
 //   - retention: A finished task is deleted, but not early. The keys of effects, dead letters and open trees stay.
+//     Without an extension, an open session keeps no task.
 //   - deadline: Deadlines and delays pass, but not early.
 //   - pause, limit: A task starts when no pause covers it and its limit has room, and not before.
 //   - reservations: Conflicting requests are granted one at a time, in order, with rising epochs.

@@ -148,9 +148,10 @@ func (s *scenario) erasure() {
 }
 
 // retention deletes finished tasks, but not an effect's key, a dead letter, an open task or that task's finished child.
+// Without an extension, an open session keeps no task.
 func (s *scenario) retention() {
 	must(s.admin.SetRetention(s.ctx, api.Retention{FleetID: s.fleet, TasksMillis: time.Minute.Milliseconds(), KeysMillis: time.Minute.Milliseconds(),
-		DeadLettersMillis: new(day.Milliseconds())}))
+		DeadLettersMillis: new(day.Milliseconds()), ExtensionMillis: new(int64(0))}))
 	s.allowEffects()
 	s.serve(func(a *attempt) any {
 		switch a.Target {
@@ -161,13 +162,14 @@ func (s *scenario) retention() {
 		}
 		return a.Target
 	})
-	parent := s.submit("parent")
+	inSession := func(t *api.TaskSpec) { t.SessionID = "open" }
+	parent := s.submit("parent", inSession)
 	failed := s.submit("failed")
 	child := s.awaitStep(parent, "child").TaskID
 	s.await(child, "completed")
 	s.await(failed, "failed")
 	submitted := time.Now()
-	finished := s.submit("finished")
+	finished := s.submit("finished", inSession)
 	effect := s.submit("effect", asEffect)
 	for _, id := range []string{finished, effect} {
 		s.eventually("the finished task is deleted", func() any {

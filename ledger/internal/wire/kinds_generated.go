@@ -86,6 +86,7 @@ var Kinds = [256]KindInfo{
 	90:  {"NodeKey", OwnerControl, 1},
 	91:  {"FleetRetention", OwnerControl, 1},
 	92:  {"FleetRecords", OwnerControl, 1},
+	93:  {"FleetRetentionFormat9", OwnerControl, 9},
 	96:  {"EraseCopies", OwnerTask, 3},
 	97:  {"WithdrawVerdict", OwnerTask, 4},
 	98:  {"CertificateRestore", OwnerControl, 4},

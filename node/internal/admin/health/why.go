@@ -69,6 +69,7 @@ func (n *Health) whyHere(ctx context.Context, id ledger.TaskID) (api.Why, error)
 	whyMismatched(&w, &t)
 	n.whyPaused(&w, id)
 	n.whyUnreadMessages(&w, &t, id)
+	w.Details = append(w.Details, n.tasks.WhyKept(id)...)
 	w.Details = append(w.Details, n.whyHistory(ctx, &t)...)
 	if linked {
 		nameLayer(&w, linkLayer)

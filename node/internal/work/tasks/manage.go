@@ -9,7 +9,7 @@ import (
 
 var (
 	_ = ops.Manage(Ops, ops.Kind[api.Retention]{
-		Name: "retention", Order: ops.OrderMiddle, Key: []string{"fleet_id"}, ReadOnly: []string{"set_at", "dead_letters_kept_ms"},
+		Name: "retention", Order: ops.OrderMiddle, Key: []string{"fleet_id"}, ReadOnly: []string{"set_at", "dead_letters_kept_ms", "effective_extension_ms"},
 		List: ops.Stored(func(n *Tasks, ctx context.Context) ([]api.Retention, error) {
 			page, err := n.retentionsHere(ctx, struct{}{})
 			return page.Retentions, err

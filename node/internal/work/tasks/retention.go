@@ -313,9 +313,11 @@ func (n *Tasks) Retentions(ctx context.Context) (api.RetentionPage, error) {
 	p.DefaultMillis, p.EffectKeysMillis = n.Cfg.TaskRetention.Milliseconds(), n.effectKeyMillis()
 	policy := n.retentionPolicy()
 	p.DefaultDeadLettersMillis = new(policy.deadLetterMillis(control.Retention{TaskMillis: p.DefaultMillis}))
+	p.DefaultExtensionMillis = new(MaxRetentionExtension.Milliseconds())
 	for i := range p.Retentions {
 		x := &p.Retentions[i]
-		x.DeadLettersKeptMillis = cmp.Or(x.DeadLettersKeptMillis, &x.TasksMillis) // an older leader omits it
+		x.DeadLettersKeptMillis = cmp.Or(x.DeadLettersKeptMillis, &x.TasksMillis)                 // an older leader omits it
+		x.EffectiveExtensionMillis = cmp.Or(x.EffectiveExtensionMillis, p.DefaultExtensionMillis) // likewise
 	}
 	return p, err
 }
@@ -341,8 +343,12 @@ func (n *Tasks) retentionsHere(ctx context.Context, _ struct{}) (api.RetentionPa
 func (n *Tasks) SetRetention(ctx context.Context, in api.Retention) (api.Retention, error) {
 	in.SetAt = nil
 	in.DeadLettersKeptMillis = nil
+	in.EffectiveExtensionMillis = nil
 	c := &control.FleetRetention{Fleet: in.FleetID, TaskMillis: in.TasksMillis, KeyMillis: in.KeysMillis, By: in.By}
 	var err error
+	if c.ExtensionMillis, err = n.extensionSetting(ctx, &in); err != nil {
+		return in, err
+	}
 	if c.DeadLetterMillis, in.Warning, err = n.deadLetterSetting(ctx, &in); err != nil {
 		return in, err
 	}
@@ -395,7 +401,9 @@ func (n *Tasks) deletesAsSoon(in *api.Retention) bool {
 	longer := func(a, b int64) bool { return shorterPeriod(a, b) != a }
 	keepsDeadLettersLonger := in.DeadLettersMillis != nil && longer(*in.DeadLettersMillis, p.deadLetterMillis(all))
 	keepsTasksLonger := longer(in.TasksMillis, all.TaskMillis) || longer(in.KeysMillis, all.KeyMillis)
-	return !isSet || !keepsTasksLonger && !keepsDeadLettersLonger
+	extension := cmp.Or(in.ExtensionMillis, new(p.extensionMillis(in.FleetID)))
+	keepsLonger := keepsTasksLonger || keepsDeadLettersLonger || *extension > p.extensionMillis(control.EveryFleet)
+	return !isSet || !keepsLonger
 }
 
 func (n *Tasks) changeRetention(ctx context.Context, fleet, by, hint string, c ledger.Command) error {

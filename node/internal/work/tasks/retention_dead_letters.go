@@ -103,9 +103,12 @@ func (p *retentionPolicy) deadLetterExtension(fleet string) int64 {
 
 func (p *retentionPolicy) render(x control.Retention) api.Retention {
 	out := api.Retention{FleetID: x.Fleet, TasksMillis: x.TaskMillis, KeysMillis: x.KeyMillis, By: x.By, SetAt: spec.TimePtr(x.SetMillis),
-		DeadLettersKeptMillis: new(p.deadLetterMillis(x))}
+		DeadLettersKeptMillis: new(p.deadLetterMillis(x)), EffectiveExtensionMillis: new(p.extensionMillis(x.Fleet))}
 	if millis, stated := x.StatedDeadLetterMillis(); stated {
 		out.DeadLettersMillis = &millis
+	}
+	if millis, stated := x.StatedExtensionMillis(); stated {
+		out.ExtensionMillis = &millis
 	}
 	return out
 }

@@ -23,19 +23,20 @@ const (
 type keptPage struct {
 	after, last ledger.TaskID
 	scanned     int64 // ledger time
-	nextExpiry  int64 // ledger time at which a task's own retention ends, or 0
+	nextExpiry  int64 // ledger time at which a task's own retention or its extension ends, or 0
 	sessions    []keptSession
 	unskippable bool
 }
 
 // keptSession is a relation without its point in time. A period of 0 stands for onlyUnfinished.
 type keptSession struct {
-	fleet, name  string
-	periodMillis int64
+	fleet, name     string
+	periodMillis    int64
+	extensionMillis int64 // of the fleet, when the page was read
 }
 
-func (p *keptPage) addSession(h task.Relation, now int64) {
-	x := keptSession{fleet: h.Fleet, name: h.Session}
+func (p *keptPage) addSession(h task.Relation, now, extensionMillis int64) {
+	x := keptSession{fleet: h.Fleet, name: h.Session, extensionMillis: extensionMillis}
 	if h.SinceMillis != onlyUnfinished {
 		x.periodMillis = now - h.SinceMillis
 	}
@@ -91,7 +92,7 @@ func (s *evictions) stillKept(p *keptPage) bool {
 	for _, x := range p.sessions {
 		h := task.Relation{Fleet: x.fleet, Session: x.name, SinceMillis: onlyUnfinished}
 		if x.periodMillis != 0 {
-			if s.spaceIsShort(x.fleet) {
+			if s.spaceIsShort(x.fleet) || s.policy.extensionMillis(x.fleet) != x.extensionMillis {
 				return false
 			}
 			h.SinceMillis = s.now - x.periodMillis

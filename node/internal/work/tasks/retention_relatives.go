@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"time"
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
@@ -19,16 +18,13 @@ import (
 //
 // Invariants:
 //
-//   - Relatives delay an eviction by at most MaxRetentionExtension, and not at all while space is short.
+//   - Relatives delay an eviction by at most the fleet's extension, and not at all while space is short.
 //   - An effect that its unfinished session may roll back is never evicted.
 //   - A shard that cannot be read counts as having an unfinished member of every session, and an unfinished
 //     dependent of every task with the mark RemoteDependent. It delays no other task.
 //   - Before format 8, a shard's leader may not support the search. Only undoable effects are kept then.
 //   - Before a part of a session is evicted, a remaining member on each readable shard gets the mark SessionGap.
 //     Evicting a marked task marks another, so the mark lasts as long as the session.
-
-// MaxRetentionExtension is the longest time for which its session or its dependents keep a task beyond its own retention.
-const MaxRetentionExtension = 30 * 24 * time.Hour
 
 // maxCachedSessions limits the sessions that a round remembers. A full cache is cleared between pages.
 const maxCachedSessions = 1 << 16
@@ -147,8 +143,7 @@ func (s *evictions) spaceIsShort(fleet string) bool {
 
 // mayExtend reports whether relatives can still keep a task whose own retention has expired.
 func (s *evictions) mayExtend(t *task.Task) bool {
-	bound := s.policy.keep(t) + s.policy.withClockJumps(MaxRetentionExtension.Milliseconds())
-	return !s.beforeFormat8 && t.CompletedMillis >= s.now-bound && !s.spaceIsShort(t.Spec.Fleet)
+	return !s.beforeFormat8 && s.now <= s.policy.extensionEnd(t) && !s.spaceIsShort(t.Spec.Fleet)
 }
 
 // waitsForUnreadableShard reports whether a task may have a relative on a shard that has failed in this round.
@@ -206,7 +201,10 @@ func (s *evictions) withoutKept(tasks []*task.Task, page *keptPage) []*task.Task
 	for i, t := range tasks {
 		switch session, dependents := ofTask[i][0], ofTask[i][1]; {
 		case kept[session]:
-			page.addSession(session, s.now)
+			page.addSession(session, s.now, s.policy.extensionMillis(t.Spec.Fleet))
+			if session.SinceMillis != onlyUnfinished {
+				page.nextExpiry = shorterPeriod(page.nextExpiry, s.policy.extensionEnd(t))
+			}
 		case kept[dependents], s.waitsForUnreadableShard(t):
 			page.unskippable = true
 		default:
