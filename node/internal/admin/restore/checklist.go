@@ -34,7 +34,7 @@ func checklist(since string) []string {
 		"Run `quorate task list --state unknown`. If an effect has no verifier, check its target system and run `quorate task resolve`. " +
 			"If verifiers have failed, fix them and run `quorate task retry --state unknown`.",
 
-		"Run `quorate doctor`, which lists the scheduled times that the restore has skipped.",
+		"Run `quorate doctor`, which lists the scheduled times that the restore has skipped. If the old cluster ran none of them, run `quorate schedule trigger NAME --skipped`.",
 
 		"Reconcile the effects that were found already done: `quorate ledger log --verb verified --detail 'says yes'`. " +
 			"Once no lost work is left to submit or resolve, `quorate cluster verification --end` lets new effects run unverified.",
