@@ -7,10 +7,12 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
 func init() {
-	taskCases = append(taskCases, adviceCase{"verification after a restore", single, verificationAfterRestore})
+	options := nodetest.Options{Nodes: 1, Config: func(c *node.Config) { c.AutoApprove = []string{"run:*"} }}
+	taskCases = append(taskCases, adviceCase{"verification after a restore", options, verificationAfterRestore})
 }
 
 func verificationAfterRestore(o *operator) {
