@@ -1,31 +1,15 @@
 // Programs that got a right result from a released SDK get it from this one, also if the released one has suspended them.
 
-import { execFileSync } from "node:child_process";
 import { EventEmitter } from "node:events";
-import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createOpenAI } from "@ai-sdk/openai";
 import { streamText } from "ai";
 import type { Context } from "quorate";
-import ts from "typescript";
 import { describe, expect, test, type TestContext } from "vitest";
 import { runnersOf, script, textOf, unavailable } from "./agents.ts";
 import { eventually, perform, quiet, suspendedOn, unique, work } from "./helpers.ts";
 import { mock } from "./mock.ts";
-
-/** Returns the directory of the release's compiled SDK. */
-function compile(commit: string): string {
-  const dir = resolve(`build/node_modules/quorate-${commit}`);
-  mkdirSync(dir, { recursive: true });
-  const input = execFileSync("git", ["archive", `${commit}:node/client/typescript/quorate`, "src", "package.json"], { cwd: "../../../..", maxBuffer: Infinity });
-  execFileSync("tar", ["-x", "-C", dir], { input });
-  for (const file of globSync(`${dir}/src/**/*.ts`)) writeFileSync(file.replace(/ts$/, "js"), ts.transpile(readFileSync(file, "utf8"), { target: "es2022", module: "es2022" }));
-  return `${dir}/src`;
-}
-
-async function load(dir: string, adapters = "frameworks/") {
-  return Object.assign({}, ...await Promise.all(["index", `${adapters}ai`, `${adapters}openai-agents`].map((name) => import(`${dir}/${name}.js`))));
-}
+import { compile, load } from "./releases.ts";
 
 const current = await load(resolve("node_modules/quorate/dist"), "");
 const sdks = {

@@ -6,8 +6,8 @@ import { fingerprintOf } from "../identity.js";
 import { anyOf, containersIn, digestOf, isInPlace, kindDigestOf, listKey, type Origins } from "./origins.js";
 import { type PrivateFields, shared, sizeOf, type Snapshot } from "./snapshot.js";
 
-/** Patches are stored in steps, so their format is frozen. */
-export type Patch = Assignment | { remove: true } | { up: number } | Edit;
+/** Patches are stored in steps, so their format is frozen. Only a graph has `ref`; see references.ts. */
+export type Patch = Assignment | { remove: true } | { up: number } | { ref: number } | Edit;
 
 export interface Assignment {
   set: unknown;
@@ -40,6 +40,10 @@ export function wasWritten(container: unknown, key: unknown): boolean {
   return written.get(Object(container))?.has(key) === true;
 }
 
+export function writtenKeys(container: unknown): unknown[] {
+  return [...written.get(Object(container)) ?? []];
+}
+
 export function noteWritten(container: unknown, key: unknown): void {
   written.set(Object(container), (written.get(Object(container)) ?? new Set()).add(key));
 }
@@ -56,7 +60,22 @@ export function membersOf(prototype: object): string[] {
   return parent ? [...Object.getOwnPropertyNames(prototype).filter((name) => name !== "constructor"), ...membersOf(parent)] : [];
 }
 
-function isPlain(node: Snapshot): boolean {
+export function classOf(instance: object): NonNullable<Edit["class"]> {
+  const prototype = Object.getPrototypeOf(instance);
+  return { name: String(prototype.constructor?.name), members: membersOf(prototype) };
+}
+
+/** Returns how many items at the start and at the end of a list are unchanged. */
+export function changedRange(old: Snapshot[], now: Snapshot[], isSame: (a: Snapshot, b: Snapshot) => boolean): { head: number; tail: number } {
+  const common = Math.min(old.length, now.length);
+  let head = 0;
+  let tail = 0;
+  while (head < common && isSame(old[head], now[head])) head++;
+  while (head + tail < common && isSame(old[old.length - 1 - tail], now[now.length - 1 - tail])) tail++;
+  return { head, tail };
+}
+
+export function isPlain(node: Snapshot): boolean {
   if (sizeOf(node) === undefined) return isAtom(node.value);
   return !isInstance(node.value) && (node.items ?? [...node.fields?.values() ?? []]).every(isPlain);
 }
@@ -75,7 +94,7 @@ export function holderOf(value: unknown, isWritten: boolean): { value: unknown }
 }
 
 /** Returns whether the new container may be a changed copy, as in `[...items, item]`. */
-function mayBeCopy(before: Snapshot, after: Snapshot): boolean {
+export function mayBeCopy(before: Snapshot, after: Snapshot): boolean {
   if (!after.kind || before.kind !== after.kind || isInstance(before.value) || isInstance(after.value)) return false;
   const keys = [...after.fields?.keys() ?? []];
   return [...before.fields?.keys() ?? []].every((key, i) => key === keys[i]);
@@ -162,8 +181,7 @@ export class Differ {
     const edit: Edit = { ...this.edit({ value: [] }, node, path), kind, base: "empty" };
     if (!isInstance(value)) return edit;
     if (this.clients.has(Object(value))) return undefined;
-    const prototype = Object.getPrototypeOf(value);
-    return { ...edit, class: { name: String(prototype.constructor?.name), members: membersOf(prototype), private: this.rules.privateFields?.has(Object(value)) || undefined } };
+    return { ...edit, class: { ...classOf(Object(value)), private: this.rules.privateFields?.has(Object(value)) || undefined } };
   }
 
   private edit(before: Snapshot, after: Snapshot, path: string): Edit | undefined {
@@ -205,12 +223,7 @@ export class Differ {
   }
 
   private editList(old: Snapshot[], { value, kind, items: now = [] }: Snapshot, path: string): Edit | undefined {
-    const isSame = (a: Snapshot, b: Snapshot): boolean => Object.is(a.value, b.value);
-    const common = Math.min(old.length, now.length);
-    let head = 0;
-    let tail = 0;
-    while (head < common && isSame(old[head], now[head])) head++;
-    while (head + tail < common && isSame(old[old.length - 1 - tail], now[now.length - 1 - tail])) tail++;
+    const { head, tail } = changedRange(old, now, (a, b) => Object.is(a.value, b.value));
     const edit: Edit = { kind: kind as Kind };
     for (const [i, item] of old.entries()) {
       if (i >= head && i < old.length - tail) continue;
@@ -225,7 +238,7 @@ export class Differ {
   }
 }
 
-function withOrigin(patch: Assignment, previous: unknown, relative: boolean): Assignment {
+export function withOrigin(patch: Assignment, previous: unknown, relative: boolean): Assignment {
   const { set } = patch;
   const isSum = typeof set === "number" && Number.isFinite(previous);
   const isExtension = typeof set === "string" && typeof previous === "string" && set.startsWith(previous);

@@ -4,6 +4,7 @@ import { pack, unpack } from "../../core/framework-values.js";
 import { entriesOf, isAtom, kindOf } from "../../core/shapes.js";
 import type { Frame, StepCode } from "../frame.js";
 import type { Edit } from "./diff.js";
+import type { Root } from "./references.js";
 
 const maxSearched = 10_000; // values in the variables of one step
 
@@ -57,6 +58,23 @@ export class EnclosingStep {
       if (patch && isSameVariable) return [[name, patch]];
       return patch && !patch.assigns ? this.locate(ofTool.get(name), patch) : [];
     });
+  }
+
+  /** Returns the parts of the tool's states that outlive the step, as parts of the step's variables. */
+  translateRoots(roots: Root[]): Root[] {
+    const variables = this.variables();
+    const placed = new Map<unknown, { root: Root; place: Place }>();
+    const queue = new Map(roots.map((root) => [root.before.value, root]));
+    for (const [value, root] of queue) {
+      const place = variables.get(root.state) === value ? { variable: root.state, path: [] } : this.places.get(value);
+      if (place) placed.set(value, { root, place });
+      for (const [key, before] of place ? [] : root.before.items?.entries() ?? root.before.fields ?? []) {
+        const after = root.after.items?.[key as number] ?? root.after.fields?.get(key);
+        if (before.kind && after?.kind && after.value === before.value && !queue.has(before.value)) queue.set(before.value, { ...root, before, after });
+      }
+    }
+    const outermost = [...placed.values()].filter(({ place }) => !place.path.some(([container]) => placed.has(container)));
+    return outermost.map(({ root, place }) => ({ ...root, state: place.variable, keys: place.path.map(([, key]) => key).reverse() }));
   }
 
   private locate(value: unknown, patch: Edit): Patches {

@@ -15,8 +15,10 @@ import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import type { ToolLog } from "./log.js";
 import { containersIn } from "./origins.js";
 import { Patcher, type Restoration, type WantedClass } from "./patch.js";
+import { graphOf, type Root } from "./references.js";
+import { objectsOf, OriginCheck } from "./relink.js";
 import { type Snapshot, Snapshots } from "./snapshot.js";
-import { type Change, timelineOf } from "./timeline.js";
+import { type Change, type Edits, timelineOf } from "./timeline.js";
 
 export interface ToolStateOption {
   /** The object that tools change. A replay restores their changes to it, and to nothing else. Pass {} if they change nothing. */
@@ -71,6 +73,13 @@ function hasPrivateField({ fields = [], items = [] }: Edit): boolean {
   return fields.some(([key]) => String(key).startsWith("#")) || edits.some((edit) => "kind" in edit && hasPrivateField(edit));
 }
 
+/** Snapshots share their unchanged parts. */
+function mayDiffer({ before, after }: Root): boolean {
+  if (!before.fields || !after.fields) return before !== after;
+  const earlier = [...before.fields].flat();
+  return before.fields.size !== after.fields.size || [...after.fields].flat().some((part, i) => part !== earlier[i]);
+}
+
 /** The toolState of one tool call, or of a step that a replay skips. */
 export class NamedState {
   private readonly watched: Variables = new Map();
@@ -98,7 +107,8 @@ export class NamedState {
 
   /** Adopts the states to which the saved changes refer. */
   adoptSaved(changes: Change[]): void {
-    for (const [name] of changes.flatMap(({ named }) => named?.patches ?? [])) {
+    const referred = changes.flatMap(({ named }) => named?.graph?.objects ?? []).flatMap((object) => ("state" in object ? object.state : []));
+    for (const name of [...changes.flatMap(({ named }) => named?.patches ?? []).map(([state]) => state), ...referred]) {
       if (this.watched.has(name)) continue;
       const state = name === itemName ? this.item : new Map(declaredAround(this.caller)).get(name);
       if (kindOf(state)) this.watched.set(name, state);
@@ -110,22 +120,26 @@ export class NamedState {
   }
 
   compare(before: Map<string, Snapshot>, now: Map<string, Snapshot>): Change["named"] {
-    const patches = [...before].flatMap(([name, old]): Patches => {
-      const patch = this.differ.ofVariable(old, now.get(name) ?? old, option, false);
-      return patch ? [[name, patch]] : [];
-    });
-    if (patches.length === 0) return undefined;
+    const roots = [...before].map(([state, old]): Root => ({ state, keys: [], before: old, after: now.get(state) ?? old }));
+    if (!roots.some(mayDiffer)) return undefined;
     this.enclosing ??= EnclosingStep.around(this.caller, {
       variablesOf: ({ item }, caller) => new Map([[itemName, item], ...declaredAround(caller)]),
       isShared: () => false,
     });
-    const enclosing: Change["enclosing"] = this.enclosing.map((step) => [step.name, step.translate(patches, this.watched)]);
-    const [unreachable] = enclosing.find(([, outer]) => outer.length === 0) ?? [];
+    const graph = graphOf(roots);
+    const outerGraphs = this.enclosing.map((step) => graph && graphOf(step.translateRoots(roots)));
+    const patches = roots.flatMap(({ state, before: old, after }): Patches => {
+      const patch = this.differ.ofVariable(old, after, option, false);
+      return patch ? [[state, patch]] : [];
+    });
+    if (patches.length === 0 && !graph) return undefined;
+    const enclosing: Change["enclosing"] = this.enclosing.map((step, i) => [step.name, step.translate(patches, this.watched), outerGraphs[i]]);
+    const [unreachable] = enclosing.find(([, outer, outerGraph]) => outer.length === 0 && !outerGraph) ?? [];
     if (unreachable) {
       this.log.warnOncePerHandler("unreachable", `has changed a toolState that a replay cannot reach when it skips the step "${unreachable}"; ` +
         "give the option to the adapter in the handler and outside that step, or use only the step's result");
     }
-    return { patches, enclosing: enclosing.length > 0 ? enclosing : undefined, isContext: (this.own !== undefined && this.own === this.context) || undefined };
+    return { patches, graph, enclosing: enclosing.length > 0 ? enclosing : undefined, isContext: (this.own !== undefined && this.own === this.context) || undefined };
   }
 
   finish(): void {
@@ -133,11 +147,31 @@ export class NamedState {
   }
 
   apply({ id, named }: Change, restoration: Restoration): void {
-    for (const [name, patch] of named?.patches ?? []) {
-      const state = this.watched.get(name) ?? (name === ownName && named?.isContext ? this.context : undefined);
-      if (!state) throw this.log.mismatch("has changed a toolState that this code no longer passes; pass it as before, or give the changed code a new target");
-      if (patch) this.patcher(id, restoration).apply(state, patch, option);
+    if (!named) return;
+    const states = new Map(this.watched);
+    if (named.isContext && this.context && !states.has(ownName)) states.set(ownName, this.context);
+    if (named.patches.some(([name]) => !states.has(name))) {
+      throw this.log.mismatch("has changed a toolState that this code no longer passes; pass it as before, or give the changed code a new target");
     }
+    const objects = this.prepare(id, named, states, restoration);
+    const patcher = this.patcher(id, restoration, objects);
+    if (objects) for (const [number, edit] of named.graph?.edits ?? []) patcher.apply(objects[number], edit, option);
+    else for (const [name, patch] of named.patches) if (patch) patcher.apply(states.get(name), patch, option);
+  }
+
+  /** Checks that the change fits the states. Returns the objects of its graph, if that replaces its patches. */
+  private prepare(id: string, { patches, graph }: Edits, states: Variables, restoration: Restoration): unknown[] | undefined {
+    const nodes = new Map([...states].map(([name, state]) => [name, this.snapshotOf(state as object)]));
+    const isRetained = this.retainedTest(id, restoration);
+    const isRepeated = timelineOf(this.caller.attempt).appliedAt.has(id);
+    if (isRepeated && [...containersIn(nodes.values())].some(({ value }) => isRetained(Object(value)))) return undefined;
+    const check = new OriginCheck(restoration, (field) => this.failReloaded(id, field));
+    for (const [name, patch] of patches) if (patch) check.visit(nodes.get(name), patch, option);
+    const objects = graph && objectsOf(graph, nodes, restoration);
+    if (graph && !objects) {
+      this.log.warn("references", "has stored an object of its toolState that differs in this replay, which therefore restores a copy; load that data in a step");
+    }
+    return objects;
   }
 
   /** Restores the changes that the search has saved before a deploy added the option. */
@@ -157,16 +191,23 @@ export class NamedState {
     }
   }
 
-  private patcher(id: string, restoration: Restoration): Patcher {
+  private retainedTest(id: string, { origins }: Restoration): (container: object) => boolean {
     const appliedAt = timelineOf(this.caller.attempt).appliedAt.get(id) ?? 0;
+    return (container) => origins.editedAt(container) < appliedAt;
+  }
+
+  private failReloaded(id: string, field: string): never {
+    throw this.log.mismatch(`has changed ${field}, which starts this replay with another value than in the first run; create that data in the handler, and load it in a step; ${this.remedyFor(id)}`);
+  }
+
+  private patcher(id: string, restoration: Restoration, objects?: unknown[]): Patcher {
     return new Patcher({
       ...restoration,
+      objects,
       isNamed: true,
-      isRetained: (container) => restoration.origins.editedAt(container) < appliedAt,
+      isRetained: this.retainedTest(id, restoration),
       findPrototype: (wanted) => prototypeIn(restoration.atCall, wanted),
-      onReloaded: (field) => {
-        throw this.log.mismatch(`has changed ${field}, which starts this replay with another value than in the first run; create that data in the handler, and load it in a step; ${this.remedyFor(id)}`);
-      },
+      onReloaded: (field) => this.failReloaded(id, field),
       warn: (problem) => this.log.warn(problem, problem),
       fail: (problem) => this.log.fail(problem),
     });

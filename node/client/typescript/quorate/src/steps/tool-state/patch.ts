@@ -24,6 +24,8 @@ export interface Restoration {
 export interface Surroundings extends Restoration {
   privateFields?: PrivateFields;
   isNamed?: boolean;
+  /** Those of the graph whose edits are applied. Their origins are already checked. */
+  objects?: unknown[];
   /** Returns whether the container is shared, or has outlived an earlier run and so has the changes already. */
   isRetained(container: object): boolean;
   /** Returns the prototype of the class. `neighbours` are the objects around the instance. */
@@ -35,7 +37,7 @@ export interface Surroundings extends Restoration {
   fail(problem: string): Error;
 }
 
-function copyOf(kind: Kind, original?: unknown): object {
+export function copyOf(kind: Kind, original?: unknown): object {
   const items = (kindOf(original) === kind ? original : []) as [];
   if (kind === "array") return [...items];
   if (kind === "set") return new Set(items);
@@ -52,6 +54,7 @@ export class Patcher {
     if ("remove" in patch) return undefined;
     if ("set" in patch) return this.created(unpack(patch.set));
     if ("up" in patch) return path.at(-patch.up);
+    if ("ref" in patch) return this.surroundings.objects?.[patch.ref];
     const isNew = patch.base !== undefined || value === undefined || value === null;
     const target = isNew ? copyOf(patch.kind, patch.base === "copy" ? value : undefined) : value as object;
     if (isNew) origins.noteCreated(target);
@@ -79,7 +82,8 @@ export class Patcher {
 
   /** Returns whether the field began as it did in the first run. */
   private isOriginal(container: object, key: unknown, value: unknown, expected: Expected, label: string): boolean {
-    const { origins, atCall, onReloaded } = this.surroundings;
+    const { origins, atCall, onReloaded, objects } = this.surroundings;
+    if (objects) return true;
     const isOriginal = origins.check(container, key, () => this.snapshotOf(value), expected, atCall);
     if (!isOriginal) onReloaded(label);
     return isOriginal;
@@ -153,7 +157,7 @@ function assign(old: unknown, { set, from, relative }: Assignment, isWritten: bo
 }
 
 /** Returns the index of the item, which is probably `index`, or -1. */
-function locate(list: unknown[], index: number, wanted: string, fingerprint: Fingerprint): number {
+export function locate<T>(list: T[], index: number, wanted: string, fingerprint: (item: T) => string): number {
   return index < list.length && fingerprint(list[index]) === wanted ? index : list.findIndex((item) => fingerprint(item) === wanted);
 }
 

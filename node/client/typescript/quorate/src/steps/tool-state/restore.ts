@@ -58,9 +58,12 @@ export function prepareReplay(root: Frame): void {
 
 /** Returns the saved changes that outlive the step, as changes of that step's variables. */
 function changesOf(frame: Frame, step: string, inside: Step[]): Change[] {
-  const patchesIn = (edits?: Edits): Patches => edits?.enclosing?.find(([name]) => name === step)?.[1] ?? [];
-  const changes = changesIn(frame, inside).map((change) => ({ ...change, patches: patchesIn(change), named: { patches: patchesIn(change.named) } }));
-  return changes.filter(({ patches, named }) => patches.length + named.patches.length > 0);
+  const editsIn = (edits?: Edits): Edits => {
+    const [, patches = [], graph] = edits?.enclosing?.find(([name]) => name === step) ?? [];
+    return { patches, graph: graph ?? undefined };
+  };
+  const changes = changesIn(frame, inside).map((change) => ({ ...change, patches: editsIn(change).patches, named: editsIn(change.named) }));
+  return changes.filter(({ patches, named }) => patches.length + named.patches.length > 0 || named.graph);
 }
 
 function replayIn(frame: Frame, changes: Change[], code: StepCode): (() => void) | undefined {

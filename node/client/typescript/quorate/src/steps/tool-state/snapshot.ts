@@ -57,8 +57,9 @@ function isCurrent({ value, kind, items, fields, stamp, flat, client }: Snapshot
     for (const item of value as Iterable<unknown>) if (!isSame(item, items[count++])) return false;
     return count === items.length;
   }
+  const keys = fields?.keys();
   for (const [key, field] of fieldsOf(value as object)) {
-    if (!isSame(field, fields?.get(key))) return false;
+    if (!Object.is(key, keys?.next().value) || !isSame(field, fields?.get(key))) return false;
     count++;
   }
   return count === fields?.size;
@@ -148,7 +149,8 @@ export class Snapshots {
       for (const [key, field] of fieldsOf(value, this.rules.privateFields)) node.fields.set(key, copyMember(field, old?.fields?.get(key)));
     }
     path.pop();
-    return old && isSame && sizeOf(old) === sizeOf(node) ? old : node;
+    const isReordered = this.rules.isNamed && movedKeys(old, node).size > 0;
+    return old && isSame && !isReordered && sizeOf(old) === sizeOf(node) ? old : node;
   }
 
   private copyClient(value: object, path: unknown[], old?: Snapshot): Snapshot {
@@ -158,6 +160,22 @@ export class Snapshots {
     return { value, kind: "object", fields, client: { isConnected, stamp: stampOfRest(value, fields) } };
   }
 }
+
+/** Returns the keys that were deleted and set again, which has moved them to the end. */
+export function movedKeys(before: Snapshot | undefined, after: Snapshot): Set<unknown> {
+  const moved = new Set<unknown>();
+  if (!before?.fields) return moved;
+  const earlier = [...before.fields.keys()];
+  let next = 0;
+  for (const key of after.fields?.keys() ?? []) {
+    if (after.kind === "object" && isIndex(key)) continue; // an object lists these first
+    while (next < earlier.length && !Object.is(earlier[next], key)) next++;
+    if (next++ >= earlier.length && before.fields.has(key)) moved.add(key);
+  }
+  return moved;
+}
+
+const isIndex = (key: unknown): boolean => key === String(Number(key) >>> 0);
 
 export function sizeOf({ items, fields }: Snapshot): number | undefined {
   return items?.length ?? fields?.size;

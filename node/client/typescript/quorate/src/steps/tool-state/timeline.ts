@@ -12,11 +12,14 @@ import type { Attempt } from "../../tasks/attempt.js";
 import type { Frame } from "../frame.js";
 import type { Patches } from "./enclosing.js";
 import { Origins, tick } from "./origins.js";
+import type { Graph } from "./references.js";
 
 export interface Edits {
   patches: Patches;
+  /** It replaces the patches of a toolState, if they would lose identities or the order of keys. */
+  graph?: Graph;
   /** The same for the variables of each step around the run. */
-  enclosing?: [step: string, patches: Patches][];
+  enclosing?: [step: string, patches: Patches, graph?: Graph | null][];
 }
 
 /** The changes of one tool between two switches of control. Its own edits are those that the search has found.
