@@ -1,15 +1,9 @@
 // An agent's task waits for an MCP tool behind the proxy, and its model learns nothing of the wait.
 
 import { AsyncResource } from "node:async_hooks";
-import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { json } from "node:stream/consumers";
-import { promisify } from "node:util";
 import { createMCPClient } from "@ai-sdk/mcp";
 import { createOpenAI } from "@ai-sdk/openai";
 import { AIMessage } from "@langchain/core/messages";
@@ -22,10 +16,11 @@ import { App, type Context } from "quorate";
 import { durable } from "quorate/ai";
 import { durableTools } from "quorate/langgraph";
 import { durableRunner } from "quorate/openai-agents";
-import { describe, expect, test, type TestContext } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { providerOf } from "./agents.ts";
-import { admin, eventually, perform, quiet, unique } from "./helpers.ts";
+import { admin, eventually, perform, quiet } from "./helpers.ts";
+import { startServer } from "./mcp-server.ts";
 import { mock, type ModelCall, type Reply } from "./mock.ts";
 
 type Run = (t: Context, client: { baseURL: string; apiKey: string }, server: { url: string; fetch: typeof fetch }) => Promise<unknown>;
@@ -55,40 +50,6 @@ const frameworks = Object.entries<Run>({
     return (await graph.invoke({ messages: [new AIMessage({ content: "", tool_calls: [{ id: "a", name: "refund", args: {} }] })] })).messages[1].text;
   },
 });
-
-/** Stores a credential for an MCP server that turns the first `refusals` tool calls away. A 404 ends their session. */
-async function startServer(c: TestContext, refusals: number, status = 429) {
-  const state = { name: `crm-${unique()}`, refunds: 0 };
-  const ended = new Set<unknown>();
-  const server = createServer(async (request, response) => {
-    if (request.method !== "POST") return response.writeHead(405).end();
-    const { id, method, params } = await json(request);
-    if (id === undefined) return response.writeHead(202).end();
-    if (method === "initialize" && status === 404) response.setHeader("Mcp-Session-Id", unique());
-    const session = request.headers["mcp-session-id"];
-    if (ended.has(session) || (method === "tools/call" && refusals-- > 0)) {
-      if (session) ended.add(session);
-      return response.writeHead(status).end();
-    }
-    if (method === "tools/call") state.refunds++;
-    const result = {
-      initialize: { protocolVersion: params?.protocolVersion, capabilities: { tools: {} }, serverInfo: { name: "crm", version: "1" } },
-      "tools/list": { tools: [{ name: "refund", inputSchema: { type: "object", properties: {} } }] },
-      "tools/call": { content: [{ type: "text", text: "refunded" }] },
-    }[method];
-    const error = result ? undefined : { code: -32601, message: "Method not found" };
-    response.writeHead(200, { "Content-Type": "application/json" }).end(JSON.stringify({ jsonrpc: "2.0", id, result, error }));
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  c.onTestFinished(() => void server.close().closeAllConnections());
-  const put = promisify(execFile)(process.env.QUORATE_BINARY!, [
-    "credential", "put", state.name, "--mcp", "--origin", `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    "--header", "Authorization: Bearer @-", "--allow", "* /mcp", "--api", process.env.ADMIN_SOCKET!,
-  ], { env: { HOME: "/nonexistent" } });
-  put.child.stdin!.end("the-secret-of-the-mock");
-  await put;
-  return state;
-}
 
 /** Returns the app of a new fleet, in which the credential's refunds need approval. */
 async function appWithApprovals(name: string): Promise<App> {

@@ -46,6 +46,7 @@ import { findTasks, type Store } from "./adapters/langgraph/segment.js";
 import { type Blob, Draft, type Found, Thread, threadAction } from "./adapters/langgraph/thread.js";
 import { App } from "./app.js";
 import { requireKnown } from "./core/options.js";
+import { callerAwaitsTool, pending } from "./steps/parked.js";
 
 export { durableTools } from "./adapters/langgraph/tools.js";
 
@@ -143,6 +144,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
   }
 
   async put(config: RunnableConfig, checkpoint: Checkpoint, metadata: CheckpointMetadata, newVersions: ChannelVersions): Promise<RunnableConfig> {
+    if (callerAwaitsTool()) return pending(); // a node may have caught the refusal, and the graph must not continue with it
     const thread = this.#thread(config.configurable?.thread_id);
     const { checkpoint_ns: ns = "", checkpoint_id: parent } = config.configurable ?? {};
     const { channel_values: values = {}, ...rest } = checkpoint;
@@ -160,6 +162,7 @@ export class QuorateSaver extends BaseCheckpointSaver {
   }
 
   async putWrites(config: RunnableConfig, writes: PendingWrite[], taskId: string, taskPath = ""): Promise<void> {
+    if (callerAwaitsTool()) return;
     const thread = this.#thread(config.configurable?.thread_id);
     const { checkpoint_ns: ns = "", checkpoint_id: id } = config.configurable ?? {};
     if (!id) throw new TypeError("configurable.checkpoint_id is missing; writes belong to a checkpoint");

@@ -13,7 +13,7 @@ import type { Attempt } from "../tasks/attempt.js";
 import type { Cluster, Node } from "../transport/cluster.js";
 import { outageStatus } from "../transport/foreign.js";
 import { ConnectError } from "../transport/tls.js";
-import { OpenRequests, sendUntilAdmitted } from "./tool-resends.js";
+import { OpenRequests, refuseCall, sendUntilAdmitted } from "./tool-resends.js";
 import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
 
 const taskKeyFormat = 7; // the first ledger format whose nodes all accept task keys
@@ -88,7 +88,7 @@ interface Call {
 
 async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean): Promise<Response> {
   const { attempt } = frame;
-  if (frame.parked) return frame.parked;
+  if (frame.parked) return refuseCall(frame, call.body);
   attempt.proxyCallers.add(frame.prefix);
   const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const canWait = call.request.method === "POST" && attempt.releasable;

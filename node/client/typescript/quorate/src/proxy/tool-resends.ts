@@ -51,6 +51,25 @@ function messageOf(body: Buffer): { jsonrpc?: unknown; id?: unknown; method?: un
   }
 }
 
+/** Returns whether another try of the frame's function would repeat a call. */
+export function hasUnsavedCalls(frame: Frame): boolean {
+  const calls = callsByFrame.get(frame);
+  return calls !== undefined && (calls.hasUnsaved || calls.inFlight > 0);
+}
+
+/** Takes the place of a call that is not sent, because another call of the frame has ended the attempt. */
+export function refuseCall(frame: Frame, body: Buffer): Promise<never> {
+  frame.journal.parked.stop(frame);
+  return frame.journal.parked.refuse(frame, messageOf(body).jsonrpc !== undefined);
+}
+
+function warnOfRefusal({ attempt: { cluster, lease } }: Frame): void {
+  cluster.warnOnce(`refused tool call ${lease.action}:${lease.target}`,
+    `a budget, a quota or a pause has refused a tool call of task ${lease.task_id}, which gets the refusal as the tool's result, ` +
+    "because a wait would repeat an earlier call of the same step or handler; throw if a result has isError, and give each call its own step; " +
+    "bind a queue's job to that step, as in queue.add(AsyncResource.bind(job))");
+}
+
 /** The worker's other tasks must not wait for the limit. */
 async function pauseWithoutSlot({ attempt }: Frame, signal: AbortSignal): Promise<void> {
   attempt.waits++;
@@ -77,18 +96,18 @@ export async function sendUntilAdmitted(
     calls.toolRan ||= response.headers.has(toolRanHeader);
     calls.hasUnsaved ||= calls.toolRan || (response.ok && !messageOf(call.body).jsonrpc);
     const limitEnds = response.headers.get(waitHeader) === "limit" && response.headers.has("retry-after-ms");
-    const hasUnsavedCalls = calls.hasUnsaved || calls.inFlight > 0;
-    if (!limitEnds || !hasUnsavedCalls) return response;
+    if (!limitEnds || !hasUnsavedCalls(frame)) return response;
     if (calls.toolRan || calls.inFlight > 0) (frame.limitWaits ??= new Set()).add(call);
     else modelWaits.set(call, frame);
     const refusal = await response.arrayBuffer(); // frees the connection
     const hasGivenUp = [...modelWaits.values()].some((other) => other !== frame && other.prefix === frame.prefix);
     const hasTimeout = hasGivenUp || frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
     if (!hasTimeout) await pauseWithoutSlot(frame, call.signal);
-    if (frame.parked) return frame.parked; // a concurrent call has ended the attempt
+    if (frame.parked) return refuseCall(frame, call.body);
     const isAbandoned = frame.closed || isCancelled();
     if (hasTimeout || isAbandoned || performance.now() > deadline) {
       if (!isAbandoned) endWait();
+      if (!isCancelled()) warnOfRefusal(frame);
       response.headers.delete(waitHeader);
       return new Response(refusal, response);
     }

@@ -2,7 +2,8 @@
 //
 // The proxy names the reason. For an approval, the cluster turns the attempt's failure into a wait. For a limit, which is a
 // budget, a quota or a pause, the task is released for the proxy's delay, and the cluster wakes it if a budget is raised.
-// The call stays pending, so neither the handler nor a model can take the proxy's response for the tool's result.
+// The call never returns, so neither the handler nor a model can take the proxy's response for the tool's result.
+// steps/parked.ts decides whether it throws or stays pending.
 
 import { current, frameOf } from "../core/current.js";
 import { describe } from "../core/error-text.js";
@@ -17,6 +18,13 @@ const limitError = "a limit has refused a tool call";
 
 /** The server has refused a call because it no longer knows the session, as after a restart. */
 export const sessionEnded = Symbol("session ended");
+
+/** The code is past a suspension. Programs see it as a CancelledError. */
+export class SuspendedError extends CancelledError {
+  constructor() {
+    super("the task is suspended, and its handler will run again");
+  }
+}
 
 /** The reason why a frame's latest call has run no tool. */
 const reasons = new WeakMap<Frame, unknown>();
@@ -54,15 +62,13 @@ export async function awaitingTool(run: () => PromiseLike<unknown>): Promise<unk
   }
 }
 
-/** Throws if the code is past a suspension. The call stays pending, but an MCP client rejects its own promise when
- * t.defer closes it or its timeout passes. Other steps are not affected, because they must finish first. */
+/** Throws if the code is past a suspension. It catches a refused call's error, or the one of an MCP client that
+ * t.defer has closed. Other steps are not affected, because they must finish first. */
 export function throwIfSuspended(frame: Frame): void {
-  if (frame.awaitsTool || frame.attempt.journal?.waits.suspended) throw new CancelledError("the task is suspended, and its handler will run again");
+  if (frame.awaitsTool || frame.attempt.journal?.waits.suspended) throw new SuspendedError();
 }
 
 function endAttempt(frame: Frame, settlement: Settlement): Promise<never> {
-  frame.awaitsTool = true;
-  const parked = frame.journal.waits.park(frame, settlement);
-  for (let outer: Frame | undefined = frame; outer; outer = outer.parent) outer.parked = parked;
-  return parked;
+  frame.journal.parked.stop(frame, settlement);
+  return frame.journal.parked.refuse(frame, true);
 }

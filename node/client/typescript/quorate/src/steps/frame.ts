@@ -59,9 +59,9 @@ export class Frame {
   tryNumber = 1;
   /** The try has streamed text, so its call is charged even if it fails. */
   hasStreamed = false;
-  /** Set if a call in this frame waits for a tool. It never settles, and replaces the outcome after a client's timeout. */
-  parked?: Promise<never>;
-  /** That call is this frame's own, and not that of a step inside it. */
+  /** How many frames wait for a tool, among this one and those inside it. While one does, the function's outcome is discarded. */
+  parked = 0;
+  /** This frame is one of them, so its code starts no further call or operation; see parked.ts. */
   awaitsTool = false;
   /** Its own calls that wait in place for a limit, or have abandoned that wait. */
   limitWaits?: Set<object>;
@@ -83,6 +83,15 @@ export class Frame {
   /** Whether the code has used a durable operation. */
   get nested(): boolean {
     return this.tables !== undefined;
+  }
+
+  /** Whether the code waits, itself or in a step inside it. */
+  get isBlocked(): boolean {
+    return this.blocked > 0;
+  }
+
+  get hasOneWait(): boolean {
+    return this.blocked === 1;
   }
 
   get names(): Names {
@@ -153,9 +162,15 @@ export class Frame {
     return Number(!this.closed && this.blocked === (change > 0 ? 1 : 0)) + this.parent.block(change);
   }
 
+  /** Returns a frame in which one operation of this code can wait as a step does. */
+  forOperation(): Frame {
+    return new Frame(this.attempt, this, this.prefix);
+  }
+
   /** Ends a try. A function that returned with a wait still open counts as running again. */
   close(): void {
     this.closed = true;
+    this.journal.parked.endTry(this);
     if (this.blocked > 0) this.journal.waits.busy(1);
   }
 

@@ -12,6 +12,7 @@ import { Failures } from "./failures.js";
 import { History } from "./history.js";
 import { Order } from "./order.js";
 import { OutageWaits } from "./outage-waits.js";
+import { ParkedSteps } from "./parked.js";
 import type { SignalQueue } from "./signal-queue.js";
 import { Waits } from "./waits.js";
 
@@ -57,6 +58,7 @@ interface Save extends SaveOptions {
 /** It exists from a handler's first durable operation or its replay, so other tasks pay nothing. */
 export class Journal {
   readonly waits: Waits;
+  readonly parked = new ParkedSteps(this);
   /** An error that fails the task even if the handler catches it. */
   fatal?: PermanentError;
   readonly history = new History();

@@ -112,7 +112,8 @@ export class Locks {
     const isCrowded = waiters >= maxWaiters && attempt.releasable && timeoutMs === Infinity;
     if (!isCrowded && !attempt.cluster.inMemory) return this.awaitGrant(request, state, until);
     await this.release(held);
-    return frame.journal.waits.park(frame, release("it waits for a reservation", isCrowded ? requeueMs : 0));
+    await frame.journal.parked.parkOperation(frame, release("it waits for a reservation", isCrowded ? requeueMs : 0));
+    return this.acquire(frame, request, timeoutMs);
   }
 
   /** Protects the code between the steps of a finished block. */

@@ -295,7 +295,8 @@ async function openChildren(frame: Frame, task: unknown, names: string[], childr
     for (const { name, fingerprint, before } of missing) markAccepted(journal, name, fingerprint, before);
   } catch (e) {
     if (!isThrottled(e)) throw e;
-    return journal.waits.park(frame, release(describe(e), Math.max(throttledMs.release, e.problem.retry_after_ms ?? 0)));
+    const deferred = release(describe(e), Math.max(throttledMs.release, e.problem.retry_after_ms ?? 0));
+    return journal.parked.parkOperation(frame, deferred).then(() => openChildren(frame, task, names, children, undo));
   } finally {
     journal.waits.busy(-1);
   }

@@ -6,6 +6,7 @@ import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/e
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "../core/options.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "../core/step-types.js";
 import { abandonedWait, checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
+import { SuspendedError } from "../proxy/tool-waits.js";
 import { type Settlement, UnreadableError } from "../tasks/outcome.js";
 import { describeFully, stepErrorOf } from "../tasks/step-errors.js";
 import { type Fault, isCutOff, isRejected } from "../transport/outage.js";
@@ -15,6 +16,7 @@ import { contentTypeOf, pieces, readFile, upload } from "./files.js";
 import type { Frame, StepCode } from "./frame.js";
 import { fingerprintOf } from "./identity.js";
 import { guardGetters, noteInstances } from "./instances.js";
+import { mustWait } from "./parked.js";
 import { TokenSender } from "./tokens.js";
 import { Backoff, defaultRetries, defaultRetryDelayMs, runTry, type Tries } from "./tries.js";
 
@@ -141,11 +143,14 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       let value: T;
       try {
         value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
-        if (inner.parked) await inner.parked;
+        if (inner.parked) throw new SuspendedError();
         inner.checkResult?.(value);
       } catch (thrown) {
+        if (mustWait(inner, thrown)) {
+          await journal.parked.afterUnwinding(inner, !tries.once);
+          continue;
+        }
         const e = abandonedWait(inner, thrown) ?? thrown;
-        if (inner.parked) await inner.parked;
         inner.close();
         await journal.ready(); // a stop is not the step's failure
         frame.expiry?.throwIfAborted();
@@ -157,7 +162,11 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         const isFutile = !fault && !tries.explicit && isRejected(e);
         const isLast = isFutile || backoff.isLast(fault);
         const deferred = (attempt.defersAtOnce && deferral(attempt, e)) || (isLast && await proxyDown(attempt, e));
-        if (deferred) return deferred;
+        if (deferred && (!frame.parent || tries.once)) return deferred;
+        if (deferred) {
+          await journal.parked.afterDeferral(inner, backoff.nextFrame(), deferred);
+          continue;
+        }
         if (tries.once && !(e instanceof PermanentError)) throw e;
         if (await backoff.waitOut(fault, describe(e))) continue;
         if (isLast || e instanceof PermanentError) {

@@ -39,6 +39,7 @@ class TimeoutError extends Error {
 /** Runs one try in its frame, inside the app's middleware. */
 export function runTry<T>(inner: Frame, run: (inner: Frame) => T | PromiseLike<T>, timeoutMs?: number, kind: StepInfo["kind"] = "value"): T | PromiseLike<T> {
   const { hooks } = inner.attempt;
+  inner.journal.parked.beginTry(inner);
   if (!hooks) return runWithin(inner, run, timeoutMs);
   return hooks.aroundTry({ name: inner.prefix.slice(0, -1), kind, try: inner.tryNumber }, async () => {
     await inner.journal.ready(); // the lease may have ended while a hook waited

@@ -22,10 +22,10 @@ interface Waiter {
 export class Waits {
   /** The handler's promises stay pending, because code that catches errors would continue after a thrown one. */
   suspended = false;
-  /** How the attempt ends once its running steps are saved, whatever the handler does meanwhile. */
-  ending?: Settlement;
   /** Resolves when the functions that have timed out have returned. */
   abandoned?: Promise<unknown>;
+  /** The first settlement of each frame that has ended the attempt, oldest first. */
+  private readonly endings = new Map<Frame, Settlement>();
   private onQuiet?: () => void;
   private readonly waiters = new Set<Waiter>();
   private readonly byName = new Map<string, Waiter[]>();
@@ -38,6 +38,11 @@ export class Waits {
   private timer?: Cancel;
 
   constructor(private readonly journal: Journal) {}
+
+  /** How the attempt ends once its running steps are saved, whatever the handler does meanwhile. */
+  get ending(): Settlement | undefined {
+    return this.endings.size > 0 ? this.endings.values().next().value : undefined;
+  }
 
   /** Whether a poll is under way that can end a wait. */
   get expecting(): boolean {
@@ -57,14 +62,22 @@ export class Waits {
 
   /** Ends the attempt when nothing runs any more. The calling code never continues, so it cannot catch this. */
   park(frame: Frame, settlement: Settlement): Promise<never> {
-    this.ending ??= settlement;
+    if (!this.endings.has(frame)) this.endings.set(frame, settlement);
     this.busy(-frame.block(1));
     return new Promise(() => {});
   }
 
-  /** Parks a new top-level operation if the attempt is ending, or if it would run a function in a draining worker. */
+  /** Takes back a frame's only call of park, because its step is tried again. */
+  unpark(frame: Frame): void {
+    this.endings.delete(frame);
+    this.busy(frame.block(-1));
+  }
+
+  /** Parks a new top-level operation if the attempt is ending, or if it would run a function in a draining worker.
+   * It refuses the operation of a step that waits for a tool. */
   boundary(frame: Frame, computes: boolean): Promise<never> | undefined {
     const { draining, isEffect, releasable } = this.journal.attempt;
+    if (frame.parent && frame.awaitsTool) return this.journal.parked.refuse(frame, false);
     if (frame.parent || isEffect || !(this.ending || (draining && computes && releasable))) return undefined;
     return this.park(frame, release("the agent is stopping", 0));
   }

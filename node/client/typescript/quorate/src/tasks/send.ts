@@ -54,13 +54,15 @@ function sendAsStep(frame: Frame, cluster: Cluster, request: SendRequest, prepar
     const inner = frameOf(frame);
     const body = { ...request, idempotency_key: request.idempotency_key ?? await step(inner, "id", newId) };
     const o = { patienceMs: attempt.releasable ? throttledMs : Infinity, signal: attempt.stopping };
-    try {
-      await prepare(o);
-      return (await cluster.call<{ message: string }>("POST", "/v1/keyed/send", { ...o, body })).message;
-    } catch (e) {
-      // The reader of a full mailbox may need this slot.
-      if (e instanceof UnavailableError) return journal.waits.park(inner, release(describe(e), Math.max(throttledMs, e.problem.retry_after_ms ?? 0)));
-      throw e instanceof QuorateError ? new PermanentError(e.message) : e;
+    for (;;) {
+      try {
+        await prepare(o);
+        return (await cluster.call<{ message: string }>("POST", "/v1/keyed/send", { ...o, body })).message;
+      } catch (e) {
+        if (!(e instanceof UnavailableError)) throw e instanceof QuorateError ? new PermanentError(e.message) : e;
+        // The reader of a full mailbox may need this slot.
+        await journal.parked.parkOperation(inner, release(describe(e), Math.max(throttledMs, e.problem.retry_after_ms ?? 0)));
+      }
     }
   }, { identity: [request.idempotency_key ?? request.value] });
   frame.release(name); // the identity tells concurrent sends apart

@@ -89,19 +89,24 @@ export function contextOf(root: Frame): Context {
     },
     async save(value) {
       frameOf(root).expiry?.throwIfAborted();
-      await checkpoints.saveShared(frameOf(root), toJSON(value));
+      await (refusal(frameOf(root)) ?? checkpoints.saveShared(frameOf(root), toJSON(value)));
     },
     async saveStepCheckpoint(value) {
       frameOf(root).expiry?.throwIfAborted();
-      await checkpoints.saveOwn(frameOf(root), toJSON(value));
+      await (refusal(frameOf(root)) ?? checkpoints.saveOwn(frameOf(root), toJSON(value)));
     },
     defer: (cleanup) => defer(attempt, cleanup),
-    reserve: (resource, use) => reserve(frameOf(root), resource, use),
-    handOff: (notes = {}, options = {}) => handOff(attempt, notes, options),
+    reserve: (resource, use) => refusal(frameOf(root)) ?? reserve(frameOf(root), resource, use),
+    handOff: (notes = {}, options = {}) => refusal(frameOf(root)) ?? handOff(attempt, notes, options),
   };
   Object.defineProperty(context, stateKey, { value: () => state, configurable: true });
   for (const { name, descriptor } of getters) Object.defineProperty(context, name, descriptor);
   return context as Context;
+}
+
+/** Takes the place of an operation by code that has caught a tool's wait. A checkpoint, for example, would skip the refused call. */
+function refusal(frame: Frame): Promise<never> | undefined {
+  return frame.awaitsTool ? frame.journal.parked.refuse(frame, false) : undefined;
 }
 
 /** Returns the stop signal, and records that the handler has it. */

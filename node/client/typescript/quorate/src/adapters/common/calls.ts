@@ -36,6 +36,7 @@ import type { Step } from "../../core/step-types.js";
 import type { Context } from "../../core/types.js";
 import { checkInterruption, deferral } from "../../proxy/deferral.js";
 import { Frame } from "../../steps/frame.js";
+import { mustWait } from "../../steps/parked.js";
 import { kept, type Outcome, save } from "../../steps/saved-calls.js";
 import { noteOutage, saveError } from "../../steps/steps.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
@@ -96,7 +97,10 @@ async function settle(frame: Frame, step: string, policy: Policy, call: () => Pr
     const inner = backoff.nextFrame();
     const began = performance.now();
     const [outcome] = await Promise.allSettled([runTry(inner, async () => call())]);
-    if (inner.parked) await inner.parked;
+    if (mustWait(inner, Object(outcome).reason)) {
+      await journal.parked.afterUnwinding(inner, !policy.needsReplay());
+      continue;
+    }
     inner.close();
     frame.expiry?.throwIfAborted();
     // A stop is not the call's outcome, even if the tool or its framework has caught it and returned a text.
@@ -105,6 +109,10 @@ async function settle(frame: Frame, step: string, policy: Policy, call: () => Pr
     const error: unknown = outcome.reason;
     await checkInterruption(attempt, error, step, began);
     const defers = attempt.defersAtOnce && policy.mayDefer() && deferral(attempt, error);
+    if (defers && frame.parent && !policy.needsReplay()) {
+      await journal.parked.afterDeferral(inner, backoff.nextFrame(), defers);
+      continue;
+    }
     const canRepeat = attempt.releasable || !policy.needsReplay();
     if (defers || !canRepeat || !await policy.wait(error, backoff)) return outcome;
     if (policy.needsReplay()) return journal.waits.park(backoff.nextFrame(), release(describe(error), 0));
@@ -146,6 +154,7 @@ export async function perform(frame: Frame, step: string, policy: Policy, call: 
 
 /** Remembers a failure, which is saved if the code goes past it. */
 export function noteFailure(frame: Frame, failed: Failed): void {
+  if (frame.awaitsTool) return; // the next attempt makes the call
   failures.set(frame, [...(failures.get(frame) ?? []), failed]);
   const { attempt, journal } = frame;
   if (!attempt.protocol3 || attempt.isEffect) return;

@@ -3,8 +3,9 @@
 import { frameOf } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
 import { PermanentError, ReleaseError, StepError } from "../../core/errors.js";
-import { awaitingTool } from "../../proxy/tool-waits.js";
+import { awaitingTool, SuspendedError } from "../../proxy/tool-waits.js";
 import type { Frame } from "../../steps/frame.js";
+import { pending } from "../../steps/parked.js";
 import { digest, type Outcome, save } from "../../steps/saved-calls.js";
 import type { ToolState } from "../../steps/tool-state/recorder.js";
 import { pausedSuffix, stateOf, type ToolData } from "../../steps/tool-state/restore.js";
@@ -79,6 +80,7 @@ export async function callTool(root: Frame, call: ToolCall, run: () => PromiseLi
     await replayFailedTry(frame, step, 1, state);
     return await perform(frame, step, policyOf(frame, step, call, state), () => awaitingTool(() => state.record(run)));
   } catch (error) {
+    if (error instanceof SuspendedError) return await pending(); // the framework would hand it to the model
     const isAboutTask = journal.fatal || attempt.reason() || error instanceof ReleaseError;
     if (isAboutTask && (call.caught || call.substitute?.())) return await endAttempt(frame, error);
     const isOutcome = call.caught && journal.get(step);

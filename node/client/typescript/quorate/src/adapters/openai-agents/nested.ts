@@ -5,6 +5,7 @@
 // because skipping such a tool would change the numbers of repeated names.
 
 import { pause } from "../../core/timers.js";
+import { SuspendedError } from "../../proxy/tool-waits.js";
 import type { Frame } from "../../steps/frame.js";
 import { maxBackoffMs } from "../../steps/outage-waits.js";
 import { digest, kept, save } from "../../steps/saved-calls.js";
@@ -28,6 +29,7 @@ function claim(frame: Frame, call: ToolCall): string {
 }
 
 export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Promise<unknown>): Promise<unknown> {
+  if (frame.awaitsTool) throw new SuspendedError();
   const name = claim(frame, call);
   const state = stateOf(frame, call.tool);
   const earlier = kept(frame, name);
@@ -40,6 +42,7 @@ export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Pr
   await state.takeTurn();
   const output = await runThroughOutage(frame, call, state, run).finally(() => state.endTurn());
   await frame.journal.ready(); // a stop is not the tool's result
+  if (frame.awaitsTool) throw new SuspendedError(); // nor is a wait
   // The changes are part of the value, because the finished agent's step restores them itself.
   if (!earlier && frame.stepCount === stepCount) await save(frame, name, { result: { output, changes: state.changes } }, undefined, 0, state.changes.length > 0);
   return output;
@@ -55,6 +58,7 @@ async function runThroughOutage(frame: Frame, call: ToolCall, state: ToolState, 
       state.search?.warnOfCaptured(state.changes, "pass the data as the run's toolState");
       return result;
     } catch (error) {
+      if (frame.awaitsTool) throw error;
       const fault = attempt.faultOf(error, step);
       const hasOwnSteps = journal.history.inside(step).some(({ name }) => !name.startsWith(`${step}/model`) && !name.startsWith(`${step}/!`));
       const leavesNothing = state.changes.length === 0 && !hasOwnSteps; // a second try would make these again
