@@ -240,7 +240,7 @@ A task that was rolled back runs again from its first undone step, and repeats t
 
 A task in backoff runs now, as do the children in backoff that a workflow waits for. With --retrying, the filters select all tasks in backoff.
 
-An effect in state unknown does not run again: its failed verifier does. With --state unknown, the filters select effects, and the command retries their failed verifiers.
+An effect in state unknown does not run again: its verifier does. With --state unknown, the filters select effects, and the command retries their verifiers that have failed or are in a backoff.
 
 A suspended task replays its handler now, for example after a deploy has removed the step that it waits for.
 

@@ -29,7 +29,7 @@ func verificationAfterRestore(o *operator) {
 
 	lost := pay("lost")
 	o.take("find", "job").fail()
-	o.why(lost).shows("the verifier is failed")
+	o.why(lost).shows("the verifier ended in state failed")
 	o.confirm("task retry")
 	o.take("find", "job").complete("true")
 	o.AwaitState(lost, "completed")

@@ -106,6 +106,29 @@ func TestRetryResumesFailedVerifiers(t *testing.T) {
 	})
 }
 
+func TestBulkRetryEndsTheBackoffOfVerifiers(t *testing.T) {
+	nodetest.Run(t, verificationCluster(1, 4), func(t *testing.T, c *nodetest.Cluster) {
+		c.Restore(node.RestoreConfig{Backup: c.Backup(), ClusterKey: c.Key()})
+		c.Advance(61 * time.Second)
+		effects := submitPayments(c, "shop", "order-", 8, "unknown")
+		auditor := registerVerifier(c, "shop")
+		settleVerifiers(c, auditor, 2, api.Settlement{Verdict: "fail", Error: "wrong password", NoRetry: true})
+		settleVerifiers(c, auditor, 6, api.Settlement{Verdict: "fail", Error: "wrong password"})
+		for _, id := range effects {
+			why, err := c.Admin.Why(t.Context(), id)
+			wantMentions(c, why, err, "wrong password", "fix the verifier", "quorate task retry --state unknown")
+		}
+
+		retryUnknown(c, c.Admin, len(effects))
+		retryUnknown(c, c.Admin, 0)
+		for _, id := range effects {
+			if v := c.Task(c.Task(id).VerifyTaskID); v.State != "ready" {
+				t.Errorf("the verifier of %s is %s, want ready", id, v.State)
+			}
+		}
+	})
+}
+
 func wantPeriod(c *nodetest.Cluster, cl *client.Client, want string) {
 	c.T().Helper()
 	if p, err := cl.VerificationPeriod(c.T().Context()); err != nil || p.State != want {

@@ -21,10 +21,12 @@ func (n *Health) whyUnverified(ctx context.Context, w *api.Why, t *api.Task) {
 	case v.State == "completed":
 		w.Details = append(w.Details, fmt.Sprintf("the verifier's result did not resolve it: %.200s", v.Result))
 	case v.CompletedAt != nil:
-		w.Details = append(w.Details, fmt.Sprintf("the verifier is %s: %s", v.State, v.LastError),
-			"after you fix the cause, retry all failed verifiers: quorate task retry --state unknown")
+		w.Details = append(w.Details, fmt.Sprintf("the verifier ended in state %s: %s", v.State, v.LastError))
 	case v.LastError != "":
 		w.Details = append(w.Details, fmt.Sprintf("attempt %d of the verifier: %s", v.Attempts, v.LastError))
+	}
+	if err == nil && (v.InBackoff || v.CompletedAt != nil && v.State != "completed") {
+		w.Details = append(w.Details, "fix the verifier, then retry all that have failed or are in a backoff: quorate task retry --state unknown")
 	}
 }
 

@@ -18,11 +18,11 @@ func (n *Tasks) canEndBackoffs() bool { return n.FormatOf(spec.ControlShard) >= 
 // retryUnfinished ends the backoff of a task, and those of the descendants that it waits for. For an unknown effect,
 // it retries a failed verifier instead.
 func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall) (api.Task, error) {
-	verifier, err := n.failedVerifier(ctx, t)
+	verifier, err := n.verifierOf(ctx, t)
 	if err != nil {
 		return api.Task{}, err
 	}
-	if verifier != nil {
+	if endedWithoutResult(verifier) {
 		return n.retryVerifier(ctx, call, verifier)
 	}
 	ended, err := n.endBackoffsBelow(ctx, t, call)

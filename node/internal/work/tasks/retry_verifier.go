@@ -11,10 +11,10 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// An unknown effect must not run again, so its retry is the retry of its failed verifier.
+// An unknown effect must not run again, so its retry is that of its verifier, which has failed or is in a backoff.
 
-// failedVerifier returns the verify task of an unknown effect if it has ended without a result, and otherwise nil.
-func (n *Tasks) failedVerifier(ctx context.Context, effect *api.Task) (*api.Task, error) {
+// verifierOf returns the verify task of an unknown effect, or nil.
+func (n *Tasks) verifierOf(ctx context.Context, effect *api.Task) (*api.Task, error) {
 	id, _ := ledger.ParseTaskID(effect.VerifyTaskID) // zero if it has none
 	if effect.State != "unknown" || id.IsZero() {
 		return nil, nil
@@ -23,10 +23,15 @@ func (n *Tasks) failedVerifier(ctx context.Context, effect *api.Task) (*api.Task
 	switch {
 	case err != nil && !isNotFound(err):
 		return nil, err
-	case err != nil || v.CompletedAt == nil || v.State == "completed":
+	case err != nil:
 		return nil, nil
 	}
 	return &v, nil
+}
+
+// endedWithoutResult reports whether a verifier exists and has finished without completing.
+func endedWithoutResult(v *api.Task) bool {
+	return v != nil && v.CompletedAt != nil && v.State != "completed"
 }
 
 // retryVerifier retries an effect's failed verifier, and returns the effect.
@@ -44,15 +49,31 @@ func bulkRetryUnknown() bulkVerb {
 	verb := bulkVerbs[api.BulkRetry]
 	verb.states = append(slices.Clone(verb.states), "unknown")
 	verb.selects = func(b *bulk, t *api.Task) bool { return t.State == "unknown" || bulkVerbs[api.BulkRetry].selects(b, t) }
+	verb.apply = (*bulk).retryOrEndBackoff
 	return verb
 }
 
-// replaceUnknown replaces each unknown effect by its verifier, or drops it unless that has failed before the cutoff.
+func (b *bulk) retryOrEndBackoff(ctx context.Context, items []*bulkItem) {
+	var waiting, finished []*bulkItem
+	for _, x := range items {
+		if x.InBackoff {
+			waiting = append(waiting, x)
+		} else {
+			finished = append(finished, x)
+		}
+	}
+	b.endBackoff(ctx, waiting)
+	b.retry(ctx, finished)
+}
+
+// replaceUnknown replaces each unknown effect by its verifier, if that has failed before the cutoff or is in a backoff.
+// It drops the other unknown effects.
 func (b *bulk) replaceUnknown(ctx context.Context, items []*bulkItem) (_ []*bulkItem, err error) {
 	concurrently(items, func(x *bulkItem) {
-		v, err := b.tasks.failedVerifier(ctx, x.Task)
+		v, err := b.tasks.verifierOf(ctx, x.Task)
 		x.err = problem.FromOrNil(err)
-		if v != nil && b.cutoff.covers(x.id, v) { // a verifier is in its effect's shard
+		stalled := endedWithoutResult(v) || v != nil && v.InBackoff && b.tasks.canEndBackoffs()
+		if stalled && b.cutoff.covers(x.id, v) { // a verifier is in its effect's shard
 			id, _ := ledger.ParseTaskID(v.TaskID) // a node has rendered it
 			*x = bulkItem{Task: v, id: id, target: id}
 		}
