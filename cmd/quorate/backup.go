@@ -404,6 +404,10 @@ func printRestoredAccess(con console, r node.Restored) {
 func printChecklist(con console, steps []string) {
 	say(con.out, "\nunless this is a drill, follow these steps in order:\n")
 	for i, step := range steps {
-		say(con.out, "\n%2d. %s\n", i+1, strings.ReplaceAll(step, ". ", ".\n    "))
+		sentences := strings.SplitAfter(step, ". ")
+		say(con.out, "\n%2d. %s\n", i+1, strings.TrimSpace(sentences[0]))
+		for _, sentence := range sentences[1:] {
+			say(con.out, "    %s\n", strings.TrimSpace(sentence))
+		}
 	}
 }

@@ -466,7 +466,8 @@ func printRetentions(con console, p *api.RetentionPage) error {
 		rows = append(rows, []string{"(effects)", "-", formatRetention(p.EffectKeysMillis), "-", "-", "-", "-"})
 	}
 	table(con.out, "FLEET TASKS KEYS DEAD-LETTERS EXTENSION BY SET", rows)
-	say(con.err, "an active session or dependent keeps a task for up to EXTENSION longer; quorate ledger erase removes a task's data at once\n")
+	say(con.err, "an active session or dependent keeps a task for up to EXTENSION longer, and an unfinished session keeps one that it may roll back until it ends\n")
+	say(con.err, "quorate ledger erase removes a task's data at once\n")
 	if len(p.Records) == 0 {
 		return nil
 	}

@@ -87,7 +87,7 @@ func (n *Health) checkFleetTasks(fleet string, a *attention, deadLetterCause str
 	warn(route.LayerGovernance, "rollbacks", a.FailedRollbacks, "find them with quorate task list --rollback-failed"+in+"; quorate task why ID shows how to continue",
 		"could not be rolled back")
 	hint := fmt.Sprintf("see the errors with quorate task list --dead-letters%[1]s; fix the cause and run quorate task retry --dead-letters%[1]s, "+
-		"or run quorate task dismiss --dead-letters%[1]s", in)
+		"or run quorate task dismiss --dead-letters%[1]s; a retry repeats effects that were rolled back, such as a refunded charge", in)
 	if n.FormatOf(spec.ControlShard) < ledger.Format5 { // nothing refuses the retry of a handled failure yet
 		hint = "see the errors with quorate task list --state failed" + in + "; run quorate task why ID before a retry, because a workflow may have handled the failure"
 	}

@@ -18,7 +18,8 @@ func checklist(since string) []string {
 
 		"At each target system, list the refunds and other undos since the " + since + ". " +
 			"If the cluster has their workflows, or open tasks that would submit them, run `quorate task cancel ID` for each. " +
-			"Otherwise a verifier finds the charge, and a refunded order can complete unpaid.",
+			"Otherwise a verifier finds the charge, and a refunded order can complete unpaid. " +
+			"A cancellation submits the refund again, and only its verifier recognizes the repeat.",
 
 		"At each target system, also list the effects since the " + since + " that have no verifier or no key of their own. " +
 			"They can run twice if their workflow is submitted again. Cancel the open tasks that would submit such a workflow.",
@@ -28,11 +29,11 @@ func checklist(since string) []string {
 			"This can take a minute at first, so an effect with a shorter deadline can time out without running.",
 
 		"Let the clients submit the lost work again under the same keys, and repeat the lost signals, answers and keyed messages. " +
-			"Leave out the work that you listed in steps 3 and 4, and finish it by hand. " +
-			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or by the undo of a step, a map, a function or a child workflow: it would be refunded twice.",
+			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or at any time since: it could be refunded twice. " +
+			"Leave out those orders and the work that you listed in steps 3 and 4, finish them by hand, and keep their clients from retrying them later.",
 
 		"Run `quorate task list --state unknown`. If an effect has no verifier, check its target system and run `quorate task resolve`. " +
-			"If verifiers have failed, fix them and run `quorate task retry --state unknown`.",
+			"If verifiers are failing, fix them and run `quorate task retry --state unknown`.",
 
 		"Run `quorate doctor`, which lists the scheduled times that the restore has skipped. If the old cluster ran none of them, run `quorate schedule trigger NAME --skipped`.",
 
