@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 
 from .._core.caller import current
 from .._core.config import log
-from .._core.frames import enclosing
 
 if TYPE_CHECKING:
     from .._tasks.attempt import Attempt
@@ -42,12 +41,6 @@ def has_pending_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop) -> 
     return bool(_timers(attempt, loop))
 
 
-def step_has_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop, step: str) -> bool:
-    """Like has_pending_timeout, for the function of one step. Any thread may call it."""
-    frames = (timer._context.get(enclosing) for timer in _timers(attempt, loop))
-    return any(frame and frame.name == step for frame in frames)
-
-
 def expire_own_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:
     """Ends the handler's only timeout now, if it limits the task. Must be called on the loop."""
     timer, *others = _timers(attempt, loop) or [None]
@@ -64,6 +57,6 @@ def expire_own_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop, task
 def _timers(attempt: "Attempt", loop: asyncio.AbstractEventLoop) -> list[Any]:
     return [
         timer
-        for timer in list(getattr(loop, "_scheduled", ()))  # a cancelled timer has no callback
+        for timer in getattr(loop, "_scheduled", ())  # a cancelled timer has no callback
         if getattr(timer._callback, "__qualname__", "") in _CALLBACKS and timer._context.get(current) is attempt
     ]

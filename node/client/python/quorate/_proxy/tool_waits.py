@@ -121,7 +121,9 @@ class ToolWaiter:
                 return True
         stops = self._end_attempt(attempt, sender, ending)
         if sender.is_on_consumer:
-            if not any(stop.done() for stop in stops):  # the job's future must get the error before its step cancels it
+            # The job's future must get the error before its step cancels it, so the step is due at once.
+            attempt.open_steps()._store.end_unwind_grace()
+            if not any(stop.done() for stop in stops):
                 await _any_done(stops)
             raise sender.stop_error(YIELDED)
         await _any_done(stops)

@@ -14,7 +14,7 @@ from typing import Any
 from .._core import codec as _codec
 from .._core.frames import Branch, Frame, HeldCall, enclosing, expiries, promise
 from .._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
-from .._introspection.event_loop import expire_own_timeout, has_pending_timeout, step_has_timeout
+from .._introspection.event_loop import expire_own_timeout, has_pending_timeout
 from .._introspection.lineage import clock
 from .._tasks.attempt import STOPPED, SUSPENDED, THROTTLED_SECONDS, YIELDED, Attempt, running_loop
 from .._transport.cluster import LONG_POLL_SECONDS, Node
@@ -29,7 +29,7 @@ BATCH_BYTES = 900 << 10  # below the request limit of nginx; a larger step is se
 IDLE_SECONDS = 1.0  # of waiting before the handler suspends
 TEST_IDLE_SECONDS = 0.1  # the same in the test runner
 SETTLE_SECONDS = 0.02  # for callbacks that became ready while the handlers' loop was blocked
-OWN_TIMEOUT_SECONDS = 5  # the longest that the asyncio timeouts of waiting functions delay their unwinding
+UNWIND_GRACE_SECONDS: float = 5  # for the other steps to finish, before the function of a waiting step is cancelled
 LAST_SAVE_SECONDS = 8  # the longest that unsaved values delay an outcome
 TEST_FINISH_SECONDS = 2  # for running functions after an uncaught error in the test runner; otherwise one lease period
 FINAL_STATES = ("completed", "failed", "cancelled", "timed_out", "rolled_back")
@@ -80,7 +80,8 @@ class StepStore:
         self._parked: dict[Frame, tuple[Future, asyncio.Task[Any] | None]] = {}
         self._deferred: set[Frame] = set()  # those that wait for the attempt's end, and the operations around them
         self._held: list[HeldCall] = []
-        self._timeout_grace: Future | None = None  # see _awaits_own_timeout
+        self._unwind_timer: Future | None = None  # starts with the first step that must wait
+        self._may_unwind = False
         self._idle = False
         self._changes = 0  # invalidates the suspension timer
         self._requests: set[Future] = set()
@@ -172,30 +173,23 @@ class StepStore:
         return outer
 
     def _unwind(self) -> None:
-        """Ends the deferred functions that contain no busy operation; see unwinding.py."""
+        """Ends the deferred functions that contain no busy operation, once the grace period is over; see unwinding.py."""
+        if not self._may_unwind:
+            self._unwind_timer = self._unwind_timer or self.background(self._await_unwind_grace())
+            return
         for frame in self._deferred - self.around_busy():
-            if self._awaits_own_timeout(frame):
-                continue
             self._deferred.discard(frame)
             if frame.unwinding and not frame.unwinding.done():
                 frame.interrupted = True
                 frame.unwinding.set_result(None)
 
-    def _awaits_own_timeout(self, frame: Frame) -> bool:
-        """A short timeout ends the function anyway, and another step may be waiting for the code that handles it."""
-        loop = self._attempt.handler_loop
-        has_ended = self._timeout_grace is not None and self._timeout_grace.done()
-        if has_ended or not (loop and step_has_timeout(self._attempt, loop, frame.name)):
-            return False
-        if not self._timeout_grace:
-            self._timeout_grace = promise()
-            self.background(self._end_timeout_grace(self._timeout_grace))
-        return True
+    async def _await_unwind_grace(self) -> None:
+        await asyncio.sleep(UNWIND_GRACE_SECONDS)
+        self.end_unwind_grace()
 
-    async def _end_timeout_grace(self, grace: Future) -> None:
-        await asyncio.sleep(OWN_TIMEOUT_SECONDS)
+    def end_unwind_grace(self) -> None:
         with self.lock:
-            grace.set_result(None)
+            self._may_unwind = True
             self._changed()
 
     @contextmanager

@@ -7,7 +7,7 @@ itself then waits for the end of the attempt. The functions of the enclosing ste
 Invariants:
 
 - A function unwinds only when no operation inside it is busy, so no running step is cancelled and later repeated.
-- A pending asyncio timeout of the function gets a few seconds to expire first.
+- The other steps first get a few seconds to finish. If they need none of its locks, that usually ends the attempt.
 - It sees the same as at the end of an attempt: its asyncio task is cancelled, and its operations and proxied calls raise.
 - Its outcome is neither saved nor delivered, so a framework cannot pass the interruption to a model.
 """

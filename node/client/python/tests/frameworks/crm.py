@@ -14,6 +14,7 @@ from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import quorate
 
@@ -104,12 +105,15 @@ class Origin(BaseHTTPRequestHandler):
 class Case(unittest.TestCase):
     """Each test has its own credential, so that its budgets and pauses affect no other."""
 
+    unwind_grace = 0.2  # seconds; most tests would only wait for the default
+
     @classmethod
     def setUpClass(cls) -> None:
         require_approvals()
 
     def setUp(self) -> None:
         logging.getLogger("quorate").setLevel(logging.ERROR)
+        self.enterContext(mock.patch("quorate._steps.store.UNWIND_GRACE_SECONDS", self.unwind_grace))
         self.refunds: list[int] = []
         self.calls: Counter[str] = Counter()
         self.app = quorate.App()

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from typing import Any
+from unittest import mock
 
 import crm
 from crm import LARGE, TIMEOUT, admin, message, text
@@ -16,7 +17,9 @@ from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
 
 import quorate
+from quorate._steps import store
 
+DEFAULT_GRACE_SECONDS = store.UNWIND_GRACE_SECONDS
 EIGHT = list(range(1, 9))
 FIRST_IS_LARGE = [LARGE, 1, 2, 3]
 Refund = Callable[[int], Awaitable[str]]
@@ -448,6 +451,8 @@ class AgentLoops(Case):
         self.check(loop, model=1)
 
     def test_a_short_timeout_still_expires(self) -> None:
+        self.enterContext(mock.patch.object(store, "UNWIND_GRACE_SECONDS", DEFAULT_GRACE_SECONDS))
+
         async def loop(t: quorate.AsyncContext, refund: Refund) -> None:
             try:
                 await asyncio.wait_for(refund(LARGE), 3)
