@@ -38,7 +38,9 @@ func TestChaosExportsNothingNew(t *testing.T) {
 			if kind == "method" {
 				declaration, _, _ = strings.Cut(line, "(")
 			}
-			isListed := func(l string) bool { return strings.HasPrefix(l, declaration+" ") || strings.HasPrefix(l, declaration+"(") }
+			isListed := func(l string) bool {
+				return strings.HasPrefix(l, declaration+" ") || strings.HasPrefix(l, declaration+"(")
+			}
 			if !slices.ContainsFunc(listed, isListed) {
 				t.Errorf("%s is new: move it to chaos/internal, or add %q to testdata/declarations.txt if users need it", declaration, line)
 			}

@@ -29,8 +29,8 @@ func checklist(since string) []string {
 			"This can take a minute at first, so an effect with a shorter deadline can time out without running.",
 
 		"Let the clients submit the lost work again under the same keys, and repeat the lost signals, answers and keyed messages. " +
-			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or at any time since: it could be refunded twice. " +
-			"Leave out those orders and the work that you listed in steps 3 and 4, finish them by hand, and keep their clients from retrying them later.",
+			"Never resubmit an order that was refunded before format 9 (version 0.6.0), or that you listed in step 3: it could be refunded twice. " +
+			"Leave out those orders and the work that you listed in step 4, finish them by hand, and keep their clients from retrying them later.",
 
 		"Run `quorate task list --state unknown`. If an effect has no verifier, check its target system and run `quorate task resolve`. " +
 			"If verifiers are failing, fix them and run `quorate task retry --state unknown`.",
