@@ -2,6 +2,7 @@ package lease
 
 import (
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/task"
 )
 
@@ -12,6 +13,7 @@ type Throttle struct {
 	Reason      string `json:"reason"`
 
 	Spent task.SpentLimit `json:"spent,omitzero"` // set for an exhausted budget that resets
+	Limit uint64          `json:"limit,omitzero"` // the value of that limit at the refusal; 0 before version 0.6
 }
 
 // NeverResets is the UntilMillis of a limit that waiting cannot lift, such as a budget per task.
@@ -23,6 +25,28 @@ const ThrottleSlackMillis = 2000
 // Explains reports whether t, which may be nil, is to blame for a failure at the given ledger time.
 func (t *Throttle) Explains(millis int64) bool {
 	return t != nil && millis <= t.UntilMillis+ThrottleSlackMillis
+}
+
+// IsLifted reports whether the exhausted limit has changed since the refusal, and now admits the agent's calls.
+func (t *Throttle) IsLifted(c *control.Control, agent string, millis int64) bool {
+	b := c.Budget(t.Spent.Budget)
+	hasChanged := b == nil || b.Limit(control.Meter(t.Spent.Meter)) != t.Limit
+	return t.Limit > 0 && hasChanged && !IsSpent(c, t.Spent, agent, millis)
+}
+
+// IsSpent reports whether a budget has the given limit, and an agent has exhausted it.
+func IsSpent(c *control.Control, limit task.SpentLimit, agent string, millis int64) bool {
+	b := c.Budget(limit.Budget)
+	m := control.Meter(limit.Meter)
+	if b == nil || b.Limit(m) == 0 {
+		return false
+	}
+	id := control.AccountID{Budget: limit.Budget, Meter: m}
+	if b.Each {
+		id.Of = c.Payer(agent)
+	}
+	a := c.Account(id, m.Window(millis), millis)
+	return a.Used() >= b.Limit(m)
 }
 
 // SetThrottle records that the current attempt at a held task was throttled. If the attempt is throttled more

@@ -201,6 +201,7 @@ func (s *share) rejectAll(err error) {
 // SpentError adds the exhausted account to the rejection by a limit that resets.
 type SpentError struct {
 	Account control.AccountID
+	Limit   uint64
 	error
 }
 
@@ -224,9 +225,9 @@ func (s *share) refusal(now int64) error {
 	case left <= 0 && s.Meter.PerTask():
 		return problem.TaskBudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Of)
 	case left <= 0:
-		return &SpentError{s.AccountID, problem.BudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Meter.End(s.window), now)}
+		return &SpentError{s.AccountID, uint64(s.limit), problem.BudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Meter.End(s.window), now)}
 	case s.strandedSince != 0 && now >= s.strandedSince+strandedMillis:
-		return &SpentError{s.AccountID, problem.BudgetStranded(s.Budget, s.Meter.Amount(uint64(s.limit)), strandedRetry)}
+		return &SpentError{s.AccountID, uint64(s.limit), problem.BudgetStranded(s.Budget, s.Meter.Amount(uint64(s.limit)), strandedRetry)}
 	}
 	return nil
 }

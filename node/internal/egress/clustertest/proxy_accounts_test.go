@@ -247,6 +247,46 @@ func TestRaisingABudgetWakesItsTasks(t *testing.T) {
 	})
 }
 
+// An attempt ends long after its refusal if its other steps are slow.
+func TestBudgetRaisedDuringAnAttemptDoesNotDelayItsTask(t *testing.T) {
+	runPaidModel(t, func(t *testing.T, m *paidModel) {
+		limit := 1.0
+		m.set(api.Budget{Name: "b", MonthMoney: limit})
+		id := m.Submit(api.TaskSpec{Action: "do", Target: "it", LeaseSeconds: 600})
+		spend := func() {
+			m.burst(1, id, 1, 1, m.Nodes[0])
+			m.burst(1, id, 0, 0, m.Nodes[0])
+		}
+		raise := func() {
+			limit++
+			m.set(api.Budget{Name: "b", MonthMoney: limit})
+			m.Advance(time.Second)
+		}
+		endLate := func(l api.Lease, end api.Settlement, want string) {
+			t.Helper()
+			m.Advance(70 * time.Second)
+			m.Settle("w", l, end)
+			m.Advance(5 * time.Second)
+			if task := m.Task(id); task.State != want {
+				t.Fatalf("after the verdict %s, the task is %s, want %s: %s", end.Verdict, task.State, want, task.LastError)
+			}
+		}
+		release := api.Settlement{Verdict: api.VerdictRelease, RetryAfterSeconds: 3600}
+		for _, end := range []api.Settlement{release, {Verdict: api.VerdictFail}} {
+			l := m.Lease("w")
+			spend()
+			raise()
+			endLate(l, end, "ready")
+		}
+
+		l := m.Lease("w")
+		spend()
+		raise()
+		spend()
+		endLate(l, release, "submitted")
+	})
+}
+
 func TestInvalidBudgets(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		for _, b := range []api.Budget{{TaskID: "nonsense", Money: 1}, {MonthMoney: -1}, {TaskMoney: 1e-9}, {TaskMoney: 2e6}, {MonthTokens: 1 << 51}} {

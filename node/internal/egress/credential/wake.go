@@ -57,26 +57,15 @@ func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command)
 		if limit.Budget == "" {
 			limit, _ = lease.QuotedLimit(t.Error)
 		}
-		if limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit.Budget, control.Meter(limit.Meter), t.Agent) {
+		if limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit, t.Agent) {
 			list = append(list, &task.Wake{ID: id, Epoch: t.Epoch})
 		}
 	}
 	return list
 }
 
-// spent reports whether a budget has a limit on the given meter that is spent for an agent.
-func (n *Credentials) spent(budget string, m control.Meter, agent string) (spent bool) {
+func (n *Credentials) spent(limit task.SpentLimit, agent string) (spent bool) {
 	now := n.LedgerMillis()
-	n.Control.View(func(c *control.Control) {
-		b := c.Budget(budget)
-		agent = c.Payer(agent)
-		if b != nil && !b.Each {
-			agent = ""
-		}
-		if b != nil && b.Limit(m) > 0 {
-			a := c.Account(control.AccountID{Budget: budget, Meter: m, Of: agent}, m.Window(now), now)
-			spent = a.Used() >= b.Limit(m)
-		}
-	})
+	n.Control.View(func(c *control.Control) { spent = lease.IsSpent(c, limit, agent, now) })
 	return spent
 }

@@ -43,6 +43,7 @@ func (n *Proxy) refused(c *call, err error) {
 		limit := lease.Throttle{UntilMillis: n.LedgerMillis() + int64(e.After), Reason: e.Detail}
 		if spent, ok := errors.AsType[*budget.SpentError](err); ok {
 			limit.Spent = task.SpentLimit{Budget: spent.Account.Budget, Meter: uint8(spent.Account.Meter)}
+			limit.Limit = spent.Limit
 		}
 		n.throttle(c, limit)
 	} else if ok && e.Code == "budget_busy" {

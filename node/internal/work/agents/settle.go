@@ -10,6 +10,7 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/cause"
+	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
@@ -379,7 +380,11 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 			continue
 		}
 		spent[i] = throttle.Spent
+		isLifted := n.isLifted(throttle, cmp.Or(s.AgentID, agent))
 		if released {
+			if isLifted {
+				s.RetryAfterSeconds = liftedDelaySeconds
+			}
 			s.Error += " (deferred: " + throttle.Reason + ")"
 			continue
 		}
@@ -388,6 +393,9 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 			continue
 		}
 		s.RetryAfterSeconds = float64(max(throttle.UntilMillis-n.LedgerMillis(), 1)) / 1000
+		if isLifted {
+			s.RetryAfterSeconds = liftedDelaySeconds
+		}
 		s.Error += " (deferred: " + throttle.Reason + ")"
 		// Nothing can verify such a failure, so the task will not run again.
 		if final := api.ExactlyOnce(t.Guarantee) && len(t.Verify) == 0 && s.Verdict == api.VerdictFail && !s.NotDone; !final {
@@ -395,6 +403,17 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 		}
 	}
 	return spent
+}
+
+// liftedDelaySeconds is the shortest delay that still makes a settlement a deferral.
+const liftedDelaySeconds = 0.001
+
+// isLifted reports whether a budget was raised while the attempt went on. The raise has woken only the tasks that were
+// already deferred, and the searches for later ones become rare.
+func (n *Agents) isLifted(throttle *lease.Throttle, agent string) (lifted bool) {
+	now := n.LedgerMillis()
+	n.Control.View(func(c *control.Control) { lifted = throttle.IsLifted(c, agent, now) })
+	return lifted
 }
 
 // failThrottled fails a task whose own budget is spent, because every retry would be rejected too. An
