@@ -7,6 +7,7 @@ import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
 import OpenAI from "openai";
@@ -14,7 +15,7 @@ import pLimit from "p-limit";
 import PQueue from "p-queue";
 import { App, UnavailableError } from "quorate";
 import { current } from "../../quorate/dist/core/current.js";
-import { maxRejections } from "../../quorate/dist/steps/parked.js";
+import { maxRejections, stallMs } from "../../quorate/dist/steps/parked.js";
 import { eventually, startCluster } from "./proxy/cluster.mjs";
 import { startProvider } from "./proxy/origins.mjs";
 import { host, serveHTTP } from "./servers.mjs";
@@ -196,6 +197,34 @@ cases["an enclosing step's lock outlasts an approval, and its catch does not run
   const caught = [];
   const handler = (t, name, refund) => t.step(name, () => limitOf(t)(() => t.step("call", refund).catch((error) => caught.push(error))));
   await refundsOnce(world, "approval", handler, { list: [1, 2] }).finally(() => assert.deepEqual(caught, []));
+};
+
+cases["an inner step is not tried again while a sibling awaits a slow call"] = async (world, c) => {
+  const arrival = Promise.withResolvers();
+  const port = await serveHTTP(c, (_, response) => arrival.resolve(response));
+  const credential = `${world.name}-slow`;
+  await world.put(credential, "--origin", `http://${host}:${port}`, "--header", "Authorization: Bearer @-", "--allow", "POST /report");
+  const overcome = await obstacles.approval(world);
+  const refusal = Promise.withResolvers();
+  let tries = 0;
+  const handles = await world.start(async (t) => {
+    const refund = await refunderOf(t, world.name);
+    const { baseURL, fetch } = t.proxy(credential);
+    const inner = () => {
+      tries++;
+      return refund(1).finally(refusal.resolve);
+    };
+    return Promise.all([
+      t.step("outer", () => t.step("inner", inner)),
+      t.step("slow", async () => (await fetch(`${baseURL}/report`, { method: "POST" })).text()),
+    ]);
+  });
+  const [response] = await Promise.all([arrival.promise, refusal.promise]);
+  await delay(1.3 * stallMs); // no event shows that a try was left out
+  response.end("report");
+  assert.equal(tries, 1);
+  await overcome(handles);
+  assert.deepEqual([await resultOf(handles[0]), world.refunds], [["refunded", "report"], [1]]);
 };
 
 async function asksOnce(world, c, behindLock) {

@@ -57,6 +57,10 @@ export function hasUnsavedCalls(frame: Frame): boolean {
   return calls !== undefined && (calls.hasUnsaved || calls.inFlight > 0);
 }
 
+export function hasCallInFlight(frame: Frame): boolean {
+  return (callsByFrame.get(frame)?.inFlight ?? 0) > 0;
+}
+
 /** Takes the place of a call that is not sent, because another call of the frame has ended the attempt. */
 export function refuseCall(frame: Frame, body: Buffer): Promise<never> {
   frame.journal.parked.stop(frame);

@@ -11,7 +11,7 @@
 import { current, frameOf } from "../core/current.js";
 import { setImmediate } from "../core/real-timers.js";
 import { pause } from "../core/timers.js";
-import { hasUnsavedCalls } from "../proxy/tool-resends.js";
+import { hasCallInFlight, hasUnsavedCalls } from "../proxy/tool-resends.js";
 import { SuspendedError } from "../proxy/tool-waits.js";
 import { release, type Settlement } from "../tasks/outcome.js";
 import { causesOf } from "../tasks/step-errors.js";
@@ -106,7 +106,8 @@ export class ParkedSteps {
       const { endedTries } = this;
       await pause(ms, attempt.stopping);
       if (waits.suspended || attempt.stopping.aborted) return pending();
-      isStalled = endedTries === this.endedTries && this.runsOutside(enclosing) && this.canRepeat(inner);
+      const progresses = endedTries !== this.endedTries || [...this.openTries].some(hasCallInFlight);
+      isStalled = !progresses && this.runsOutside(enclosing) && this.canRepeat(inner);
     }
     this.stallMs.set(inner.prefix, Math.min(2 * ms, maxStallMs));
     this.openTries.delete(inner);
