@@ -422,7 +422,7 @@ func (c *retentionCmd) Run(ctx context.Context, con console, cl *client.Client) 
 		return err
 	}
 	if c.Extension != nil && p.DefaultExtensionMillis == nil {
-		return api.Errorf(409, 5, "upgrade_not_finished", api.RetryNo, "the node's release does not support --extension").WithHint("upgrade every node to 0.6.0 or later")
+		return api.Errorf(503, 5, "upgrade_not_finished", api.RetryLater, "the node's release does not support --extension").WithHint("upgrade every node to 0.6.0 or later")
 	}
 	if setsTasks {
 		set, err := cl.SetRetention(ctx, c.changed(&p))
