@@ -76,7 +76,7 @@ var examples = map[string][]string{
 	"task logs":      {`quorate task logs --follow "$TASK"`},
 	"task stream":    {`quorate task stream "$TASK"`},
 	"task file":      {`quorate task file "$TASK" all.csv -o export.csv`},
-	"task ticket":    {`quorate task ticket "$TASK" --origin https://app.example.com --ttl 1h`},
+	"task ticket":    {`quorate task ticket "$TASK" --scope progress --origin https://app.example.com --ttl 1h`},
 	"task complete":  {`quorate task complete "$TASK" --result '{"signed":true}'`},
 	"task fail":      {`quorate task fail "$TASK" --error 'invalid input' --no-retry`},
 	"task release":   {"quorate task release --after 10m --not-done --reason 'rate limited'"},

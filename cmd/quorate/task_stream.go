@@ -111,12 +111,15 @@ func printable(c rune) rune {
 
 type taskTicketCmd struct {
 	oneTask `embed:""`
+	Scope   *string       `env:"-" placeholder:"progress" help:"Limit the ticket to streamed text, published values and the final state."`
 	TTL     time.Duration `name:"ttl" env:"-" default:"15m" help:"Lifetime of the ticket, at most 24h."`
 	Origin  string        `env:"-" placeholder:"URL" help:"Web origin whose pages may use the ticket, such as https://app.example.com."`
 }
 
 func (*taskTicketCmd) Help() string {
-	return `Anyone who may read the task may create a ticket, also with POST /v1/tasks/ID/tickets, which takes ttl_seconds (at least 1) and origin, and returns url, ticket and expires_at. For a file, replace /stream in the URL with /files/NAME.
+	return `Give a browser only tickets with --scope progress. A ticket without a scope also reads the values and errors of all steps, questions, answers, files and the result. For a file, replace /stream in its URL with /files/NAME.
+
+Anyone who may read the task may create a ticket, also with POST /v1/tasks/ID/tickets, which takes scope, ttl_seconds (at least 1) and origin, and returns url, ticket, scope and expires_at.
 
 A ticket is valid at every node. The URL names the request's host, so a proxy must pass on Host or X-Forwarded-Host. Let a proxy or DNS name cover all nodes, because an EventSource reconnects to the same URL.
 
@@ -130,10 +133,19 @@ func (c *taskTicketCmd) Run(ctx context.Context, con console, cl *client.Client)
 	if c.TTL <= 0 {
 		return usageError{fmt.Errorf("--ttl %v is not positive", c.TTL)}
 	}
-	t, err := cl.Ticket(ctx, c.ID, api.TicketRequest{TTLSeconds: c.TTL.Seconds(), Origin: c.Origin})
+	request := api.TicketRequest{TTLSeconds: c.TTL.Seconds(), Origin: c.Origin}
+	readable := "stream and files"
+	if c.Scope != nil {
+		if *c.Scope != api.TicketScopeProgress {
+			return usageError{fmt.Errorf("--scope %q is not a ticket scope; use --scope progress", *c.Scope)}
+		}
+		request.Scope = *c.Scope
+		readable = "streamed text, published values and final state"
+	}
+	t, err := cl.Ticket(ctx, c.ID, request)
 	if err != nil || c.JSON {
 		return asJSON(con, t, err)
 	}
-	say(con.err, "Until %s, anyone with this URL can read the task's stream and files:\n", t.ExpiresAt.Local().Format(time.DateTime))
+	say(con.err, "Until %s, anyone with this URL can read the task's %s:\n", t.ExpiresAt.Local().Format(time.DateTime), readable)
 	return say(con.out, "%s\n", t.URL)
 }

@@ -178,7 +178,7 @@ type taskCmd struct {
 	Readdress taskReaddressCmd `cmd:"" help:"Let another person answer a task's question."`
 	Stream    taskStreamCmd    `cmd:"" help:"Print the text that a task's steps stream, until the task finishes."`
 	File      taskFileCmd      `cmd:"" help:"Download a file that a task has stored."`
-	Ticket    taskTicketCmd    `cmd:"" help:"Create an expiring URL for a task's stream and files."`
+	Ticket    taskTicketCmd    `cmd:"" help:"Create an expiring URL for a task's progress, or its whole stream and files."`
 	Complete  taskCompleteCmd  `cmd:"" help:"Mark a held task as completed."`
 	Fail      taskFailCmd      `cmd:"" help:"Mark a running task's current attempt as failed."`
 	Release   taskReleaseCmd   `cmd:"" help:"Return a held task to the queue without using an attempt."`

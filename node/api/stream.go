@@ -19,6 +19,7 @@ const (
 	StreamEventStep     = "step"     // a step was opened or has finished
 	StreamEventQuestion = "question" // a question awaits its answer
 	StreamEventEnd      = "end"      // the task has finished
+	StreamEventValues   = "values"   // all published values, as one object; only for [TicketScopeProgress]
 )
 
 // StreamEvent is one event of a task's stream.
@@ -52,15 +53,20 @@ type FileUpload struct {
 	ContentType string // default application/octet-stream
 }
 
+// TicketScopeProgress limits a [Ticket] to the task's streamed text, published values and final state.
+const TicketScopeProgress = "progress"
+
 // TicketRequest asks for a [Ticket].
 type TicketRequest struct {
 	TTLSeconds float64 `json:"ttl_seconds,omitempty" doc:"Lifetime; default 900, at most 86400"`
 	Origin     string  `json:"origin,omitempty" doc:"The web origin whose pages may use the ticket, such as https://app.example.com; default none"`
+	Scope      string  `json:"scope,omitempty" enum:"progress" doc:"progress reads only streamed text, published values and the final state. Without a scope, the ticket also reads steps, questions, files and the result. Ledger format 9"`
 }
 
-// Ticket lets its bearer read one task's stream and files without a token.
+// Ticket lets its bearer read one task's stream and files without a token, or only the part that its scope names.
 type Ticket struct {
 	URL       string    `json:"url" doc:"The task's stream at the responding node. For a file, replace /stream with /files/NAME"`
 	Ticket    string    `json:"ticket" doc:"The URL's ticket parameter, which is valid at every node"`
 	ExpiresAt time.Time `json:"expires_at"`
+	Scope     string    `json:"scope,omitempty" enum:"progress" doc:"As requested"`
 }

@@ -167,6 +167,7 @@ func (b *watchedBody) Close() error {
 }
 
 // Ticket creates an expiring URL with which a browser reads a task's stream and files, without a token.
+// With [api.TicketScopeProgress], it reads only the streamed text, the published values and the final state.
 func (c *Client) Ticket(ctx context.Context, id string, r api.TicketRequest) (api.Ticket, error) {
 	var base string
 	var t api.Ticket
@@ -179,6 +180,9 @@ func (c *Client) Ticket(ctx context.Context, id string, r api.TicketRequest) (ap
 		base = at.url
 		return c.attempt(ctx, requestTimeout, at, http.MethodPost, path+"/tickets", body, &t)
 	})
+	if err == nil && t.Scope != r.Scope {
+		return api.Ticket{}, fmt.Errorf("client: the node ignored the ticket's scope %q; upgrade the cluster", r.Scope)
+	}
 	if err == nil { // behind a proxy, the node may not know its public address
 		t.URL = base + path + "/stream?ticket=" + t.Ticket
 	}

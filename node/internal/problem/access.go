@@ -21,7 +21,7 @@ var (
 	})
 	TicketRefused = declare(entry{
 		code: "ticket_refused", status: 401, layer: 2, retry: api.RetryNo,
-		meaning: "The ticket has expired, was altered, is for another task, or its creator's token was revoked.",
+		meaning: "The ticket has expired, was altered, is for another task, lacks the scope, or its creator's token was revoked.",
 		hint:    "create a new ticket with `quorate task ticket` or POST /v1/tasks/{id}/tickets",
 	})
 	issuerSilent = declare(entry{

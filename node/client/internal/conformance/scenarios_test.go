@@ -38,6 +38,7 @@ var scenarios = map[string]func(*fixture){
 	"children":            inTurn(nil, fanOut, cancelledChildren, effectsAsChildren),
 	"waits":               inTurn([]string{"SLOTS=1"}, sleeps, signals, questions, races),
 	"streams and files":   inTurn(nil, streams, files),
+	"progress tickets":    progressTickets,
 	"limits":              inTurn([]string{"LIMIT=1000/m"}, limits),
 	"replays":             inTurn(nil, savedOrder, changedQuestion, variedArguments, provenSwap, variedLoop, insertedPayment, unwrappedPayment, handledFailure, failedStepOfEffect, continuation),
 	"deploys":             deploys,

@@ -23,8 +23,8 @@ Handlers and async code
 -----------------------
 - A plain Python handler runs on its own thread. An `async def` handler gets an `AsyncContext`, whose `save`,
   `reserve` and `hand_off` are async.
-- Python also has `handle.ticket(origin=…)`, `app.tasks(**filters)` and `app.request(method, path, body)` for
-  any idempotent route.
+- Python also has `handle.ticket(scope="progress", origin=…)`, `app.tasks(**filters)` and
+  `app.request(method, path, body)` for any idempotent route.
 - Async Python code calls `submit_async`, `submit_many_async`, `result_async`, `cancel_async`, `status_async`
   and `logs_async`. `await app.run_async()` runs a worker on the current event loop.
 - The stop signal cancels an async handler, and interrupts the SDK's own waits.

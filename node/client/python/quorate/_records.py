@@ -58,8 +58,9 @@ class Event:
 
 @dataclass(frozen=True)
 class Ticket:
-    """Lets a browser read one task's stream and files without a token."""
+    """Lets a browser read one task's progress, or its whole stream and files, without a token."""
 
     url: str
     ticket: str
     expires_at: datetime
+    scope: str = ""

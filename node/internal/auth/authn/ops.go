@@ -24,7 +24,7 @@ var (
 		ops.Operate, ops.ByHandler, ops.NoInput((*Service).List))
 	_ = ops.Declare(Ops, "revoke_token", "DELETE /v1/tokens/{id}", "Revoke a token on all nodes and close the connections that use it.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Service).Revoke))
-	TicketOp = ops.Declare(Ops, "create_ticket", "POST /v1/tasks/{id}/tickets", "Create an expiring URL with which a browser reads a task's stream and files, without a token.",
+	TicketOp = ops.Declare(Ops, "create_ticket", "POST /v1/tasks/{id}/tickets", "Create an expiring URL with which a browser reads a task's progress, or its whole stream and files, without a token.",
 		ops.View, ops.OfTask("ID"), createTicket, ops.Custom[ops.ByID[api.TicketRequest], api.Ticket])
 	_ = ops.Declare(Ops, "invite_node", "POST /v1/nodes/{id}/invite", "Create a single-use token with which an admitted node fetches the cluster key.",
 		ops.Operate, ops.ClusterWide, func(n inviter, ctx context.Context, id string) (api.Invitation, error) {

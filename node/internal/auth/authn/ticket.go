@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/ledger"
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
@@ -19,6 +20,7 @@ type ticket struct {
 	endMillis int64
 	issuer    issuer // zero if the caller had no token
 	origin    string
+	scope     string // empty, or [api.TicketScopeProgress]
 }
 
 // issuer identifies the token that created a ticket. Unlike the token's ID it is listed nowhere, so the signing key
@@ -38,9 +40,16 @@ const (
 
 var ticketEncoding = base64.RawURLEncoding.Strict()
 
-func signTicket(key, body []byte) []byte {
+// ticketLabels holds the signature's label for each scope. The label is the only record of the scope, so a release
+// that does not know a scope refuses its tickets.
+var ticketLabels = map[string]string{
+	"":                      "quorate ticket v1\x00",
+	api.TicketScopeProgress: "quorate progress ticket v1\x00",
+}
+
+func signTicket(key []byte, scope string, body []byte) []byte {
 	mac := hmac.New(sha256.New, key)
-	mac.Write([]byte("quorate ticket v1\x00"))
+	mac.Write([]byte(ticketLabels[scope]))
 	mac.Write(body)
 	return mac.Sum(nil)
 }
@@ -48,7 +57,7 @@ func signTicket(key, body []byte) []byte {
 func (t *ticket) seal(key []byte) string {
 	b := binary.BigEndian.AppendUint64(bytes.Clone(t.task[:]), uint64(t.endMillis))
 	b = append(append(b, t.issuer[:]...), t.origin...)
-	return ticketPrefix + ticketEncoding.EncodeToString(append(b, signTicket(key, b)...))
+	return ticketPrefix + ticketEncoding.EncodeToString(append(b, signTicket(key, t.scope, b)...))
 }
 
 // openTicket returns the content of a ticket if its signature is valid.
@@ -59,13 +68,30 @@ func openTicket(key []byte, text string) (t ticket, ok bool) {
 		return t, false
 	}
 	b, signature := b[:len(b)-sha256.Size], b[len(b)-sha256.Size:]
-	if !hmac.Equal(signature, signTicket(key, b)) {
+	t.scope, ok = signedScope(key, b, signature)
+	if !ok {
 		return t, false
 	}
 	b = b[copy(t.task[:], b):]
 	t.endMillis, b = int64(binary.BigEndian.Uint64(b)), b[8:]
 	t.origin = string(b[copy(t.issuer[:], b):])
 	return t, true
+}
+
+// signedScope returns the scope for which a signature is valid.
+func signedScope(key, body, signature []byte) (string, bool) {
+	for scope := range ticketLabels {
+		if hmac.Equal(signature, signTicket(key, scope, body)) {
+			return scope, true
+		}
+	}
+	return "", false
+}
+
+// UnknownScope returns the error for a ticket request that states a scope other than progress.
+func UnknownScope(scope string) error {
+	return problem.BadParameter.Errorf("scope %.80q is not a ticket scope", scope).
+		WithHint(`use "progress", or omit the scope for a ticket that also reads steps, questions, files and the result`)
 }
 
 // parseOrigin returns a web origin in the form in which a browser sends it.

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/problem"
@@ -29,7 +30,7 @@ func createTicket(table *ops.Table, ctx context.Context, in ops.ByID[api.TicketR
 	if err != nil {
 		return api.Ticket{}, err
 	}
-	return api.Ticket{Ticket: t.seal(n.CursorKey), ExpiresAt: spec.TimeOf(t.endMillis)}, nil
+	return api.Ticket{Ticket: t.seal(n.CursorKey), ExpiresAt: spec.TimeOf(t.endMillis), Scope: t.scope}, nil
 }
 
 // newTicket returns a ticket that ends no later than the caller's token.
@@ -45,6 +46,10 @@ func (n *Service) newTicket(ctx context.Context, id string, r api.TicketRequest)
 	if t.task, err = n.TaskID(id); err != nil {
 		return t, err
 	}
+	if err := n.checkScope(ctx, r.Scope); err != nil {
+		return t, err
+	}
+	t.scope = r.Scope
 	t.endMillis = n.LedgerMillis() + int64(ttl*1000)
 	if c := api.CallerOf(ctx); c.Token != "" {
 		own := n.tokenWhere(func(x *token) bool { return x.caller.Token == c.Token })
@@ -54,6 +59,25 @@ func (n *Service) newTicket(ctx context.Context, id string, r api.TicketRequest)
 		t.issuer, t.endMillis = own.issuer, min(t.endMillis, cmp.Or(own.EndMillis, t.endMillis))
 	}
 	return t, nil
+}
+
+// checkScope returns an error unless every node can serve a ticket with this scope.
+func (n *Service) checkScope(ctx context.Context, scope string) error {
+	switch scope {
+	case "":
+		return nil
+	case api.TicketScopeProgress:
+		return n.RequireFormat(ctx, ledger.Format9, "a progress ticket")
+	}
+	return UnknownScope(scope)
+}
+
+type ticketScopeKey struct{}
+
+// TicketScope returns the scope of the ticket that admitted a request. It is empty if there is no ticket or no scope.
+func TicketScope(ctx context.Context) string {
+	scope, _ := ctx.Value(ticketScopeKey{}).(string)
+	return scope
 }
 
 func (n *Service) tokenWhere(match func(*token) bool) *token {
@@ -70,7 +94,7 @@ type Pass struct {
 	// Origin is the web origin that may read the response, or empty. It is also set for an expired or revoked
 	// ticket, so that the page can read the error.
 	Origin string
-	// Ctx names the caller, and is canceled when the ticket expires or its issuer's token is revoked.
+	// Ctx names the caller and the [TicketScope], and is canceled when the ticket expires or its issuer's token is revoked.
 	Ctx   context.Context
 	Leave func() // call it when the request is done
 }
@@ -97,6 +121,9 @@ func (n *Service) Redeem(r *http.Request, text, task, operation string) (p Pass,
 		return p, expired
 	case r.Header.Get("Origin") != "" && r.Header.Get("Origin") != t.origin:
 		return p, problem.CrossOrigin.Errorf("the ticket was not created for origin %.80q", r.Header.Get("Origin")).WithHint("name the page's origin when you create the ticket")
+	case t.scope != "" && operation != "task_stream":
+		return p, problem.TicketRefused.Errorf("a progress ticket reads only the task's stream").
+			WithHint("read the file with a token, and serve it from your own route")
 	}
 	valid, caller := n.Ctx, api.Caller{Name: "ticket", Known: api.KnownToken}
 	if t.issuer != (issuer{}) {
@@ -110,7 +137,8 @@ func (n *Service) Redeem(r *http.Request, text, task, operation string) (p Pass,
 	ctx, cancel := context.WithCancelCause(api.WithCaller(ops.WithDenials(r.Context(), n.denials), caller))
 	timer := time.AfterFunc(left, func() { cancel(expired) })
 	stop := context.AfterFunc(valid, func() { cancel(context.Cause(valid)) })
-	p.Ctx, p.Leave = ctx, func() { timer.Stop(); stop(); cancel(nil) }
+	p.Ctx = context.WithValue(ctx, ticketScopeKey{}, t.scope)
+	p.Leave = func() { timer.Stop(); stop(); cancel(nil) }
 	return p, nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/auth/authn"
 	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/work/streams"
 )
@@ -24,6 +25,7 @@ func (s *server) taskStream(w http.ResponseWriter, r *http.Request) error {
 	defer leave()
 	rc, begun := http.NewResponseController(w), false
 	in := streams.FollowInput{ID: r.PathValue("id"), After: cmp.Or(r.Header.Get("Last-Event-ID"), r.URL.Query().Get("after"))}
+	in.Progress = authn.TicketScope(r.Context()) != ""
 	byTicket := hasTicket(r)
 	in.Send = func(events []streams.Event) error {
 		var b []byte

@@ -1,8 +1,10 @@
 package web
 
 import (
+	"encoding/json"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/auth/authn"
@@ -65,8 +67,23 @@ func (s *server) preflight(o operation) http.HandlerFunc {
 	})).ServeHTTP
 }
 
+// readTicketRequest rejects a scope that is empty or null, which would otherwise yield the widest ticket.
+func readTicketRequest(r *http.Request) (api.TicketRequest, error) {
+	in, err := strict[struct {
+		api.TicketRequest
+		Stated json.RawMessage `json:"scope"`
+	}](r)
+	if err != nil || in.Stated == nil {
+		return in.TicketRequest, err
+	}
+	if json.Unmarshal(in.Stated, &in.Scope) != nil || in.Scope == "" {
+		return in.TicketRequest, authn.UnknownScope(strings.Trim(string(in.Stated), `"`))
+	}
+	return in.TicketRequest, nil
+}
+
 func (s *server) createTicket(w http.ResponseWriter, r *http.Request) error {
-	in, err := strict[api.TicketRequest](r)
+	in, err := readTicketRequest(r)
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,8 @@
 // received, and the next events are a function of that cursor, the task's steps and the buffered text. Any replica
 // can therefore continue a stream, and a slow reader only reads larger pieces less often.
 //
-// A ticket's bearer does not get the state that a framework adapter saves with a tool; see [Event.ForTicket].
+// A ticket's bearer does not get the state that a framework adapter saves with a tool; see [Event.ForTicket]. The
+// bearer of a progress ticket gets only the events that [onlyProgress] lists.
 //
 // docs/reference/step-api.md has the HTTP protocol for writers and readers.
 //

@@ -30,13 +30,15 @@ type view struct {
 	texts   []text
 	end     *api.StreamEnd // nil unless the task has finished
 	endedAt uint64
+	values  json.RawMessage // the published values; nil unless the reader has a progress ticket
 }
 
 // batch computes the events that follow a cursor.
 type batch struct {
 	cursor
-	events []Event
-	size   int
+	progress progress
+	events   []Event
+	size     int
 }
 
 func (b *batch) full() bool { return b.size >= batchBytes }
@@ -68,6 +70,7 @@ func (b *batch) advance(v *view) {
 	}
 	b.doubt = b.doubt || b.rewinds != v.rewinds && b.seq > 0
 	b.rewinds, b.ended = v.rewinds, 0
+	b.values(v.values)
 	for i := range v.steps {
 		if b.step(&v.steps[i], v.texts); b.full() {
 			return
@@ -117,7 +120,8 @@ func (b *batch) finalText(s *api.Step, key uint64, texts []text) {
 	}
 	m, marked := b.find(key)
 	var value string
-	if (s.Streamed || marked || i >= 0) && bytes.HasPrefix(s.Value, []byte(`"`)) && json.Unmarshal(s.Value, &value) == nil {
+	mayContinue := (marked || i >= 0) && !b.progress.Enabled // a progress ticket reads no value that was not streamed
+	if (s.Streamed || mayContinue) && bytes.HasPrefix(s.Value, []byte(`"`)) && json.Unmarshal(s.Value, &value) == nil {
 		if i >= 0 {
 			m.len, m.sum = len(t.bytes), t.sum
 		}

@@ -27,6 +27,8 @@ const (
 type FollowInput struct {
 	ID    string
 	After string // the ID of an event, or empty
+	// Progress limits the events to those of a progress ticket, and adds the published values.
+	Progress bool
 	// Send receives the events. It is called without any when the stream opens, and as a heartbeat.
 	Send func([]Event) error
 }
@@ -44,7 +46,7 @@ func (s *Service) Follow(ctx context.Context, in FollowInput) error {
 		return err
 	}
 	var sent time.Time
-	for q := (readRequest{ID: id, After: in.After, Sync: true}); ; {
+	for q := (readRequest{ID: id, After: in.After, Sync: true, Progress: progress{Enabled: in.Progress}}); ; {
 		_, newLeader := s.Leaders.Of(id.Shard())
 		r, err := s.next(ctx, q, newLeader)
 		if err != nil {
@@ -53,6 +55,9 @@ func (s *Service) Follow(ctx context.Context, in FollowInput) error {
 			return problem.NoTask(in.ID)
 		} else if ctx.Err() != nil {
 			return ctx.Err()
+		}
+		if in.Progress {
+			r.Events = onlyProgress(r.Events)
 		}
 		if len(r.Events) > 0 {
 			if err := s.tasks.NoteContentRead(ctx, id); err != nil {
@@ -70,7 +75,7 @@ func (s *Service) Follow(ctx context.Context, in FollowInput) error {
 		} else if s.Closing() {
 			return problem.NodeClosed()
 		}
-		q = readRequest{ID: id, After: r.Next, Wait: heartbeat - time.Since(sent)}
+		q = readRequest{ID: id, After: r.Next, Wait: heartbeat - time.Since(sent), Progress: r.Progress}
 		select {
 		case <-newLeader:
 			q.Sync = true
@@ -89,6 +94,8 @@ type readRequest struct {
 	After string        `json:"after,omitempty"`
 	Sync  bool          `json:"sync,omitempty"` // catch up with the other replicas, and do not wait
 	Wait  time.Duration `json:"wait,omitempty"`
+
+	Progress progress `json:"progress,omitzero"`
 }
 
 // next returns the next events, from the local replica or else from the leader.
@@ -140,19 +147,19 @@ func (s *Service) await(ctx context.Context, q readRequest, interrupt <-chan str
 	}
 	if q.Sync {
 		s.gather(ctx, q.ID)
-		return s.read(q.ID, c, true)
+		return s.read(q.ID, c, q.Progress, true)
 	}
 	ctx, cancel := context.WithTimeout(ctx, q.Wait)
 	defer cancel()
 	for {
-		if r, again, err := s.readOrWait(ctx, q.ID, c, interrupt); !again {
+		if r, again, err := s.readOrWait(ctx, q.ID, c, q.Progress, interrupt); !again {
 			return r, err
 		}
 	}
 }
 
 // readOrWait returns the next events. If there are none it waits, and reports whether there may be some now.
-func (s *Service) readOrWait(ctx context.Context, id ledger.TaskID, c cursor, interrupt <-chan struct{}) (r readResponse, again bool, err error) {
+func (s *Service) readOrWait(ctx context.Context, id ledger.TaskID, c cursor, p progress, interrupt <-chan struct{}) (r readResponse, again bool, err error) {
 	m := s.TaskShard(id.Shard())
 	if m == nil {
 		return r, false, problem.ErrNotLeader
@@ -161,7 +168,7 @@ func (s *Service) readOrWait(ctx context.Context, id ledger.TaskID, c cursor, in
 	defer stopSteps()
 	textAdded, stopText := s.readers.Next(id)
 	defer stopText()
-	if r, err = s.read(id, c, false); err != nil || len(r.Events) > 0 || r.More || r.Ended {
+	if r, err = s.read(id, c, p, false); err != nil || len(r.Events) > 0 || r.More || r.Ended {
 		return r, false, err
 	}
 	select {

@@ -52,34 +52,40 @@ type readResponse struct {
 	More   bool    `json:"more,omitempty"`
 	Ended  bool    `json:"ended,omitempty"` // the reader has the task's end
 	Fleet  string  `json:"fleet"`
+
+	Progress progress `json:"progress,omitzero"` // for the next request
 }
 
 // read computes the next events from the local replica. If current is true, the replica has just caught up with
 // its leader.
-func (s *Service) read(id ledger.TaskID, c cursor, current bool) (r readResponse, err error) {
+func (s *Service) read(id ledger.TaskID, c cursor, p progress, current bool) (r readResponse, err error) {
 	page, err := s.steps(task.StepQuery{ID: id, After: uint32(min(c.seq, math.MaxUint32))})
 	if err != nil {
 		return r, err
 	}
 	if current && c.seq > uint64(page.Seq) { // the cluster was restored from a backup
 		c.seq, c.doubt = 0, true
-		return s.read(id, c, current)
+		return s.read(id, c, p, current)
 	}
 	v, err := s.view(id, &page, current)
 	if errors.Is(err, task.ErrPayloadGone) { // a step was erased or deleted meanwhile, unless its value is lost
 		if now, e := s.steps(task.StepQuery{ID: id, After: math.MaxUint32}); e != nil || now.StepSummary != page.StepSummary {
-			return readResponse{Next: c.String(), More: true, Fleet: page.Fleet}, e
+			return readResponse{Next: c.String(), More: true, Fleet: page.Fleet, Progress: p}, e
 		}
+	}
+	if err == nil && p.Enabled {
+		v.values, err = s.published(id) // after the view, so that the end never precedes the last values
 	}
 	if err != nil {
 		return r, problem.From(err)
 	}
 	c.marks = slices.Clone(c.marks)
-	b := batch{cursor: c}
+	b := batch{cursor: c, progress: p}
 	if b.advance(&v); v.more && !b.full() { // the page may end with numbers that no step has any longer
 		b.seq = uint64(page.Next)
 	}
-	return readResponse{Events: b.events, Next: b.String(), More: v.more || b.full(), Ended: b.ended != 0, Fleet: page.Fleet}, nil
+	return readResponse{Events: b.events, Next: b.String(), More: v.more || b.full(), Ended: b.ended != 0, Fleet: page.Fleet,
+		Progress: b.progress}, nil
 }
 
 // view completes a page of steps with the task's texts and its end.

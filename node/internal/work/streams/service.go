@@ -19,7 +19,7 @@ type followQuery struct {
 }
 
 // FollowOp reads a task's stream.
-var FollowOp = ops.Declare(Ops, "task_stream", "GET /v1/tasks/{id}/stream", "Follow a task as server-sent events: text, reset, step, question and end. Last-Event-ID or ?after= resumes at any node; after the end, the response is 204.",
+var FollowOp = ops.Declare(Ops, "task_stream", "GET /v1/tasks/{id}/stream", "Follow a task as server-sent events: text, reset, step, question and end; with a progress ticket, text, reset, values and end. Last-Event-ID or ?after= resumes at any node; after the end, the response is 204.",
 	ops.View, ops.OfTask("ID"), ops.NoOutput((*Service).Follow), ops.Custom[followQuery, ops.None])
 
 // Service implements streams on one node.

@@ -320,6 +320,13 @@ def invoke(receiver, method, *args, **options):
     return asyncio.run(getattr(receiver, f"{method}_async")(*args, **options))
 
 
+def create_ticket(handle: Any, scope: str) -> str:
+    try:
+        return str(invoke(handle, "ticket", scope=scope, origin="https://app.example.com").url)
+    except (ValueError, RuntimeError) as error:
+        return f"error {error}"
+
+
 def request(op, arg):
     try:
         if op == "submit":
@@ -338,6 +345,8 @@ def request(op, arg):
             return " ".join(f"{step.name}:{step.kind}:{step.state}" for step in invoke(app.handle(arg), op))
         if op == "file":
             return invoke(app.handle(arg["id"]), op, arg["name"]).decode()
+        if op == "ticket":
+            return create_ticket(app.handle(arg["id"]), arg["name"])
         if op == "stream":
             return follow(app.handle(arg))
         return invoke(app.handle(arg), op)

@@ -192,6 +192,7 @@ async function request(op: string, arg: string): Promise<unknown> {
     if (op === "answer") return await app.handle(id).answer(name, value).then(() => "sent");
     if (op === "file") return new TextDecoder().decode(await app.handle(id).file(name));
     if (op === "steps") return (await app.handle(arg).steps()).map((step) => `${step.name}:${step.kind}:${step.state}`).join(" ");
+    if (op === "ticket") return await app.handle(id).ticket({ scope: name as "progress", origin: "https://app.example.com" }).then((ticket) => ticket.url, (e) => `error ${e}`);
     if (op === "stream") return await follow(arg);
     if (op !== "submit") return await app.handle(arg)[op as "result" | "cancel" | "logs"]();
     const s = arg as unknown as Submission;

@@ -260,6 +260,12 @@ func stepRequest(ctx context.Context, op, id string, raw json.RawMessage) (any, 
 		return "sent", h.Signal(ctx, arg.Name, arg.Value, operation{Key: arg.Key}.options()...)
 	case "answer":
 		return "sent", h.Answer(ctx, arg.Name, arg.Value)
+	case "ticket":
+		ticket, err := h.Ticket(ctx, api.TicketRequest{Scope: arg.Name, Origin: "https://app.example.com"})
+		if err != nil {
+			return "error " + err.Error(), nil
+		}
+		return ticket.URL, nil
 	case "steps":
 		steps, err := h.Steps(ctx)
 		var words []string

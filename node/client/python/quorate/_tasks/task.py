@@ -4,7 +4,8 @@ import asyncio
 import re
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable, Iterator, Mapping
-from typing import Any, Generic, TypeVar, Unpack, cast, overload
+from types import EllipsisType
+from typing import Any, Generic, Literal, TypeVar, Unpack, cast, overload
 from urllib.parse import quote
 
 from .._core import codec as _codec
@@ -31,6 +32,7 @@ from .values import PublishedValues
 
 In = TypeVar("In")
 Out = TypeVar("Out")
+TicketScope = Literal["progress"] | EllipsisType  # not None, so that a missing setting cannot widen a ticket
 
 MAX_CANDIDATES = 10  # tasks that a lookup by key reads
 _TASK_ID = re.compile("t[0-9a-v]{26}")
@@ -95,12 +97,16 @@ class Handle(PublishedValues, Generic[Out]):
     async def fork_async(self, from_step: str = "", *, key: str | None = None, force: bool = False) -> "Handle[Out]":
         return await bridge(self._fork(from_step, key, force, calling_attempt()))
 
-    def ticket(self, *, origin: str = "", ttl: Duration = "15m") -> Ticket:
-        """Returns a signed URL of the task's stream, for pages of the given web origin."""
-        return block(self._ticket(origin, ttl))
+    def ticket(self, *, scope: TicketScope = ..., origin: str = "", ttl: Duration = "15m") -> Ticket:
+        """Returns a signed URL of the task's stream, for pages of the given web origin.
 
-    async def ticket_async(self, *, origin: str = "", ttl: Duration = "15m") -> Ticket:
-        return await bridge(self._ticket(origin, ttl))
+        With scope="progress", it reads only streamed text, published values and the final state. Without a scope,
+        it also reads every step, question and file, and the result.
+        """
+        return block(self._ticket(scope, origin, ttl))
+
+    async def ticket_async(self, *, scope: TicketScope = ..., origin: str = "", ttl: Duration = "15m") -> Ticket:
+        return await bridge(self._ticket(scope, origin, ttl))
 
     def status(self) -> dict[str, Any]:
         """Returns the task as the HTTP API describes it, with "state", "attempts" and "error"."""
@@ -211,10 +217,15 @@ class Handle(PublishedValues, Generic[Out]):
             raise
         return Handle(self._link, task["task_id"], self._result_type)
 
-    async def _ticket(self, origin: str, ttl: Duration) -> Ticket:
-        ticket = await self._link.cluster.call(
-            "POST", f"{await self._resolve_path()}/tickets", {"origin": origin, "ttl_seconds": seconds(ttl)}
-        )
+    async def _ticket(self, scope: TicketScope, origin: str, ttl: Duration) -> Ticket:
+        body: dict[str, Any] = {"origin": origin, "ttl_seconds": seconds(ttl)}
+        if scope is not ...:
+            if scope != "progress":
+                raise ValueError(f'{scope!r} is not a ticket scope; use scope="progress"')
+            body["scope"] = scope
+        ticket = await self._link.cluster.call("POST", f"{await self._resolve_path()}/tickets", body)
+        if ticket.get("scope") != body.get("scope"):
+            raise RuntimeError(f"the node ignored the ticket's scope {scope!r}; upgrade the cluster")
         return cast(Ticket, _codec.decode(Ticket, ticket, "the ticket"))
 
     def _signal_once(self, name: str, value: Any, key: str | None) -> Coroutine[Any, Any, None]:

@@ -222,8 +222,9 @@ export interface Handle<Out> extends PublishedValues {
   retry(fromStep?: string, options?: { force?: boolean }): Promise<void>;
   /** Returns a copy of the task that runs the step and all later ones again. Effects are not repeated. */
   fork(fromStep?: string, options?: { key?: string; force?: boolean }): Promise<Handle<Out>>;
-  /** Creates a URL with which a browser reads the task's stream and files without a token. */
-  ticket(options?: { origin?: string; ttl?: Duration }): Promise<{ url: string; ticket: string; expires_at: string }>;
+  /** Creates a URL with which a browser follows the task without a token. With the scope "progress", it reads only streamed text,
+   * published values and the final state. Without a scope, it also reads every step, question and file, and the result. */
+  ticket(options?: { scope?: "progress"; origin?: string; ttl?: Duration }): Promise<{ url: string; ticket: string; expires_at: string; scope?: "progress" }>;
 }
 
 /** The settings with which a model's client calls through a credential, at the cost of the running task. */

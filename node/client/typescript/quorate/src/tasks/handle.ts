@@ -163,8 +163,13 @@ export function handleOf<Out>(cluster: Cluster, id: string): Handle<Out> {
       return handleOf(cluster, (await cluster.call<TaskStatus>("POST", `${path}/fork`, { body, creator })).task_id);
     },
     async ticket(options = {}) {
-      requireKnown(options, ["origin", "ttl"]);
-      return cluster.call("POST", `${path}/tickets`, { body: { origin: options.origin, ttl_seconds: seconds(options.ttl) } });
+      requireKnown(options, ["scope", "origin", "ttl"]);
+      const { scope, origin, ttl } = options;
+      if ("scope" in options && scope !== "progress") throw new RangeError(`${JSON.stringify(scope)} is not a ticket scope; use scope: "progress"`);
+      const body = { scope, origin, ttl_seconds: seconds(ttl) };
+      const ticket = await cluster.call<Awaited<ReturnType<Handle<Out>["ticket"]>>>("POST", `${path}/tickets`, { body });
+      if (ticket.scope !== scope) throw new Error(`the node ignored the ticket's scope "${scope}"; upgrade the cluster`);
+      return ticket;
     },
     steps: () => allSteps(cluster, path),
     file: (name) => cluster.call("GET", filePath(path, name), { bytes: true, waitMs: transferMs }),
