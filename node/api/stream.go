@@ -68,5 +68,5 @@ type Ticket struct {
 	URL       string    `json:"url" doc:"The task's stream at the responding node. For a file, replace /stream with /files/NAME"`
 	Ticket    string    `json:"ticket" doc:"The URL's ticket parameter, which is valid at every node"`
 	ExpiresAt time.Time `json:"expires_at"`
-	Scope     string    `json:"scope,omitempty" enum:"progress" doc:"As requested"`
+	Scope     string    `json:"scope,omitempty" enum:"progress" doc:"Absent for a ticket without a scope"`
 }
