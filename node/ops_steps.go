@@ -36,6 +36,11 @@ func (n *Node) Signal(ctx context.Context, id string, r api.SignalRequest) (api.
 	return on(n, func(c *core) (api.Step, error) { return c.steps.Signal(ctx, id, r) })
 }
 
+// CreateCallback returns the ticket of a callback URL for a leased task.
+func (n *Node) CreateCallback(ctx context.Context, id string, r api.CallbackRequest) (api.Callback, error) {
+	return on(n, func(c *core) (api.Callback, error) { return c.steps.CreateCallback(ctx, id, r) })
+}
+
 // PutFile stores a file of a leased task.
 func (n *Node) PutFile(ctx context.Context, id, name string, u api.FileUpload, content io.Reader) (api.File, error) {
 	in := taskfile.Upload{Target: taskfile.Target{ID: id, Name: name, AgentID: u.AgentID, Epoch: u.Epoch}, ContentType: u.ContentType, Size: -1, Content: content}

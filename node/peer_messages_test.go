@@ -59,6 +59,8 @@ var methodNames = map[route.Method]string{
 	route.MethodPrompts:   "prompts",
 	route.MethodRelatives: "relatives",
 
+	route.MethodCallbackConflict: "callback_conflict",
+
 	route.MethodEarlierRetry: "earlier_retry",
 	route.MethodQueueAhead:   "queue_ahead",
 

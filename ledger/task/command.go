@@ -104,6 +104,9 @@ var commands = [256]commandInfo{
 	216:                    onTasks[EndBackoff](shard.Format6),
 	217:                    onTasks[RecordRequests](shard.Format6),
 
+	// Callbacks
+	196: onTasks[CallbackSignal](shard.Format9),
+
 	// Locks in workflows
 	218: onTasks[LendReservation](shard.Format6),
 	224: onTasks[MarkBlock](shard.Format6),

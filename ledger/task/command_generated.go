@@ -1058,6 +1058,31 @@ func (c *RecordRequests) read(r *wire.Reader) {
 	}
 }
 
+const kindCallbackSignal wire.Kind = 196
+
+func (*CallbackSignal) CommandKind() wire.Kind { return kindCallbackSignal }
+
+// Append implements Command.
+func (c *CallbackSignal) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.ID[:]...)
+	dst = wire.AppendString(dst, c.Step)
+	dst = wire.AppendUint(dst, uint64(c.First))
+	dst = wire.AppendString(dst, c.Name)
+	dst = wire.AppendString(dst, c.Key)
+	dst = wire.AppendBytes(dst, c.Value)
+	return dst
+}
+
+func (c *CallbackSignal) read(r *wire.Reader) {
+	r.Fixed(c.ID[:])
+	c.Step = r.Text()
+	c.First = r.Uint32()
+	c.Name = r.Text()
+	c.Key = r.Text()
+	c.Value = r.Bytes()
+}
+
 const kindLendReservation wire.Kind = 218
 
 func (*LendReservation) CommandKind() wire.Kind { return kindLendReservation }

@@ -173,6 +173,8 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 		return t.suspend(c)
 	case *Signal:
 		return t.signal(c)
+	case *CallbackSignal:
+		return t.callbackSignal(c)
 	case *AnswerStep:
 		return t.answerStep(c)
 	case *FilePart:

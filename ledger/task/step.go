@@ -27,6 +27,7 @@ import (
 //	step_fork.go      copies
 //	step_publish.go   published values
 //	step_requests.go  the submissions and signals of a handler
+//	step_callback.go  secret URLs that send signals
 //	step_read.go      queries
 
 // Limits of a task's steps. They are part of format 3.

@@ -90,6 +90,10 @@ func (t *Tasks) restartSteps(i uint32, e *entry) {
 		if s.Name == publishedName {
 			return
 		}
+		if s.fromCallback() {
+			t.discardCallbackSignal(e, s)
+			return
+		}
 		if s.Unread && s.State == StepDone {
 			unread = append(unread, s)
 			t.unlinkStep(e, s)

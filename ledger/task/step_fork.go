@@ -65,6 +65,9 @@ func (t *Tasks) fork(c *Fork) shard.Outcome {
 		return source.rejectStep(shard.Invalid, "the task has continued meanwhile; fork it again")
 	}
 	w := t.planFork(source, from)
+	if t.journal.Rules >= shard.Format9 {
+		w.alignCallbacks(true)
+	}
 	binding := w.dropRepeatedUndos()
 	rows := w.steps[:len(w.steps):len(w.steps)]
 	t.stepRows.each(source, func(s *Step) {

@@ -32,6 +32,8 @@ type RetryPlan struct {
 
 	Undoing shard.TaskID `json:",omitzero"` // the child whose rollback its own rollback waits for
 
+	Callback CallbackConflict `json:",omitzero"` // since format 9
+
 	// Standing maps steps to an effect that a retry from them would keep, although Later or Unbound may have undone it.
 	Standing map[string]string
 }
@@ -77,6 +79,9 @@ func (t *Tasks) RetryPlan(id shard.TaskID) (p RetryPlan, err error) {
 		w.addRewoundWork(all)
 		p.addFailures(e, w)
 		p.Unlocked = w.firstUnlocked(e)
+		if t.Format() >= shard.Format9 {
+			p.Callback = w.alignCallbacks(false)
+		}
 	}
 	return p, nil
 }

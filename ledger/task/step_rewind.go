@@ -232,6 +232,9 @@ func (w *rewind) names(function string, s *Step) bool {
 
 // applyRewind removes the dropped steps from a task that is not suspended.
 func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
+	if t.journal.Rules >= shard.Format9 {
+		w.alignCallbacks(false)
+	}
 	list := slices.DeleteFunc(slices.Clone(w.steps), func(s *Step) bool {
 		return !w.dropped[s] || s.Kind == StepSignal && s.State == StepFailed && t.hasLaterSignal(e, s) // signals keep their order
 	})
@@ -277,6 +280,7 @@ func (t *Tasks) applyRewind(i uint32, e *entry, w *rewind) {
 			t.deleteStep(e, s)
 		}
 	}
+	t.discardReplacedCallbacks(e, w)
 	t.touch(i, e)
 }
 

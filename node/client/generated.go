@@ -27,6 +27,12 @@ func (c *Client) Signal(ctx context.Context, id string, in api.SignalRequest) (o
 	return out, err
 }
 
+// CreateCallback calls POST /v1/tasks/{id}/callbacks. Create the ticket of a callback URL for a held task. It grants nothing until the task has saved it.
+func (c *Client) CreateCallback(ctx context.Context, id string, in api.CallbackRequest) (out api.Callback, err error) {
+	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/callbacks", in, &out)
+	return out, err
+}
+
 // Readdress calls POST /v1/tasks/{id}/readdress. Let another person answer an open question, in place of its addressee.
 func (c *Client) Readdress(ctx context.Context, id string, in api.ReaddressRequest) (out api.Step, err error) {
 	err = c.call(ctx, requestTimeout, "POST", "/v1/tasks/"+segment(id)+"/readdress", in, &out)

@@ -165,6 +165,7 @@ var Kinds = [256]KindInfo{
 	192: {"OutletSent", OwnerControl, 2},
 	193: {}, // retired
 	194: {"ClockStepSince", OwnerTask, 4},
+	196: {"CallbackSignal", OwnerTask, 9},
 	197: {"CostCorrect", OwnerControl, 5},
 	200: {"EndAttempt", OwnerTask, 3},
 	201: {"DeclareFormat3", OwnerTask, 3},

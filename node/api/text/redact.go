@@ -36,7 +36,7 @@ var secretPatterns = sync.OnceValue(func() (list []*regexp.Regexp) {
 		`(?i)(\bcookie:\s*)\S+=[^\n"']*`,
 		`(?i)(\bbearer\s+)[\w.~+/=-]{8,}`,
 		// Vendor keys, JWTs and Quorate's own tokens, by their prefixes.
-		`\b(?:sk-|[sr]k_(?:live|test)_|whsec_|gh[opusr]_|github_pat_|glpat-|xox[a-z]-|xapp-|A[KS]IA|AIza|ya29\.|GOCSPX-|eyJ|SG\.|hvs\.|pypi-Ag|dckr_pat_|qrt_|quorate-(?:cluster-key|seal)-)[\w.+/=-]{12,}`,
+		`\b(?:sk-|[sr]k_(?:live|test)_|whsec_|gh[opusr]_|github_pat_|glpat-|xox[a-z]-|xapp-|A[KS]IA|AIza|ya29\.|GOCSPX-|eyJ|SG\.|hvs\.|pypi-Ag|dckr_pat_|qrt_|qcb_|quorate-(?:cluster-key|seal)-)[\w.+/=-]{12,}`,
 		`\b(?:hf_|npm_|gsk_|xai-|pplx-|r8_|dop_v1_|shpat_|lin_api_|AGE-SECRET-KEY-)[A-Za-z0-9]{20,}`,
 	} {
 		list = append(list, regexp.MustCompile(pattern))

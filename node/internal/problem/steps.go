@@ -24,7 +24,7 @@ var (
 	})
 	RetryNeedsChoice = declare(entry{
 		code: "retry_needs_choice", status: 409, layer: 4, retry: api.RetryNo,
-		meaning: "Other steps ran after the failure, and may have undone the work before it, the task has lost a lock, or a keyed run has had an effect and its key has a newer state. Nothing was retried.",
+		meaning: "Other steps ran after the failure, and may have undone the work before it, the task has lost a lock, an effect has the URL of a callback that would be replaced, or a keyed run has had an effect and its key has a newer state. Nothing was retried.",
 		hint:    "if that work still stands, repeat the request with --force or --from-step; otherwise submit it again with new keys",
 	})
 	FailureHandled = declare(entry{

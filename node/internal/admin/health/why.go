@@ -482,6 +482,9 @@ func describeAwaited(s *api.Step) string {
 		return describeBackoff(s)
 	}
 	text := fmt.Sprintf("%s %q", s.Kind, s.Name)
+	if name := s.CallbackName(); name != "" {
+		text = fmt.Sprintf("a call of callback %q", name)
+	}
 	if s.TaskID != "" {
 		text += ", task " + s.TaskID
 	}

@@ -77,6 +77,8 @@ const (
 
 	MethodEarlierRetry Method = 138 // a retry request that a task remembers; needs ledger format 8
 
+	MethodCallbackConflict Method = 139 // whether a retry or fork would part a callback's URL from its effect; needs ledger format 9
+
 	MethodQueueAhead Method = 145 // the tasks of a shard that go before a task of another one
 
 	MethodAgentPage Method = 132 // one page of agents

@@ -89,6 +89,8 @@ var (
 		MethodRelatedTasks: 135,
 		MethodFleetRows:    239,
 
+		MethodCallbackConflict: 139,
+
 		MethodCoveredChildren: 136,
 		MethodLinkKeyHolder:   55,
 

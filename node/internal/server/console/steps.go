@@ -226,6 +226,9 @@ func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 		r.Word, r.Stroke, r.Says = "failed", "bad", cmp.Or(api.ErrorCause(s.Error), strings.ReplaceAll(s.ErrorCode, "_", " "))
 	case r.open:
 		r.Word, r.Stroke, r.to, r.Says = waits[s.Kind][0], waits[s.Kind][1], now, s.Kind
+		if name := s.CallbackName(); name != "" {
+			r.Says = "callback " + name
+		}
 		if s.Question != nil {
 			r.Says = s.Question.Text
 		} else if s.DueAt != nil {
@@ -253,6 +256,8 @@ func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 		if s.Unread {
 			r.Word, r.Stroke = "unread", "wait"
 		}
+	case strings.HasSuffix(s.Name, api.CallbackStepSuffix):
+		r.Says = "the secret URL of a callback"
 	case len(s.Value) == 0:
 		r.Says = "a large or erased value"
 	default:

@@ -58,6 +58,9 @@ func openAPI(list []operation) []byte {
 			paths[o.Path] = map[string]any{}
 		}
 		paths[o.Path][strings.ToLower(o.Method)] = op
+		if o.Name == "create_callback" {
+			paths[api.CallbackPath] = callbackPathItem(problem)
+		}
 	}
 	b, err := json.MarshalIndent(map[string]any{
 		"openapi": "3.1.0",

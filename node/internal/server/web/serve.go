@@ -172,6 +172,7 @@ func (o *operation) parameterNames() string {
 // forwards a gateway's requests, and converts panics and unknown routes to problem responses.
 func (s *server) outer(mux *http.ServeMux) http.Handler {
 	foreign := http.NewCrossOriginProtection()
+	foreign.AddInsecureBypassPattern(callbackRoute) // it ignores cookies, and some providers send an Origin header
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if s.cfg.Streams != nil && strings.HasPrefix(r.URL.Path, s.cfg.StreamPrefix) && foreign.Check(r) == nil {
 			if len(s.node.Gateway()) > 0 {

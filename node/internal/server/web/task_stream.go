@@ -38,7 +38,7 @@ func (s *server) taskStream(w http.ResponseWriter, r *http.Request) error {
 		}
 		for _, e := range events {
 			if byTicket {
-				e = e.ForTicket()
+				e = e.ForTicket().WithoutCallbackTickets()
 			}
 			b = fmt.Appendf(b, "id: %s\nevent: %s\ndata: %s\n\n", e.ID, e.Type, e.Data)
 		}

@@ -120,6 +120,7 @@ func New(node Node, table *ops.Table, cfg Config) http.Handler {
 			mux.HandleFunc("OPTIONS "+o.Path, s.preflight(o))
 		}
 	}
+	s.registerCallback(mux)
 	if cfg.MCP != nil {
 		tools := s.requireAuth(&ops.Operation{Name: "use_tools", Scope: ops.View, Bound: true}, s.withCaller(withCutoff(withTombstones(withTrace(cfg.MCP)))))
 		mux.Handle("/mcp", tools)

@@ -51,6 +51,8 @@ var (
 		}))
 	SignalOp = ops.Declare(Ops, "signal", "POST /v1/tasks/{id}/signals", "Send a signal to a task, which needs the role submitter or agent, or answer its question of that name. The addressee of a question may answer with any role.",
 		ops.View, ops.OfTask("ID"), ops.WithID((*Service).Signal), ops.Client("Signal"))
+	_ = ops.Declare(Ops, "create_callback", "POST /v1/tasks/{id}/callbacks", "Create the ticket of a callback URL for a held task. It grants nothing until the task has saved it.",
+		ops.Work, ops.OfLeasedTask("ID").As("Body.AgentID"), ops.WithID((*Service).CreateCallback), ops.Client("CreateCallback"))
 	_ = ops.Declare(Ops, "readdress_question", "POST /v1/tasks/{id}/readdress", "Let another person answer an open question, in place of its addressee.",
 		ops.Operate, ops.OfTask("ID"), ops.WithID((*Service).Readdress), ops.Client("Readdress"))
 	QuestionsOp = ops.Declare(Ops, "list_questions", "GET /v1/questions", "List the open questions of unfinished tasks.",

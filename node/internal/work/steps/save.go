@@ -215,6 +215,8 @@ func (s *Service) commitWithinQuota(ctx context.Context, id ledger.TaskID, c led
 	switch c := c.(type) {
 	case *task.Signal:
 		operation, bytes = "signal", len(c.Value)
+	case *task.CallbackSignal:
+		operation, bytes = "signal", len(c.Value)
 	case *task.SaveSteps:
 		operation = "save_steps"
 		for i := range c.Steps {

@@ -26,6 +26,8 @@ type Service struct {
 
 	pools    poolCache
 	versions versionCache
+
+	ticketChecks ticketChecks
 }
 
 // New returns a Service that submits children through t and validates answers with q.

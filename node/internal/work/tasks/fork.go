@@ -35,6 +35,9 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	if err := n.checkChoice(ctx, source, RetryChoice{FromStep: r.FromStep, Force: r.Force}); err != nil {
 		return api.Task{}, err
 	}
+	if err := n.checkCallbacks(ctx, rewindQuery{ID: source, FromStep: r.FromStep, Fork: true}, r.Force); err != nil {
+		return api.Task{}, err
+	}
 	s := requestOf(&t)
 	if t.ReadyAt == nil { // it has never passed its dependencies
 		s.After, s.OnDependencyFailure = t.After, t.OnDependencyFailure

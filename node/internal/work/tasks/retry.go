@@ -66,6 +66,11 @@ func (n *Tasks) decideRetry(ctx context.Context, call retryCall, choice RetryCho
 	if IsToolCall(&t) && t.IdempotencyKey == "" { // no later call can find it
 		return api.Task{}, errToolCallRetry(tid, &t)
 	}
+	if choice.FromStep != "" && t.State != "completed" { // a plain retry has its conflict in its plan
+		if err := n.checkCallbacks(ctx, rewindQuery{ID: tid, FromStep: choice.FromStep}, choice.Force); err != nil {
+			return api.Task{}, err
+		}
+	}
 	if stoppedInRollback(&t) && choice.FromStep == "" {
 		return n.retryUndo(ctx, &t, call)
 	}
@@ -334,6 +339,8 @@ func choiceFor(id string, p *task.RetryPlan) *api.Error {
 	case p.Unbound != "":
 		return problem.RetryNeedsChoice.TaskErrorf(id, "undo step %q of task %s does not name exactly one saved step, so it is unknown what it undid", p.Unbound, id).
 			WithHint("if `quorate task steps` marks all finished work that it undid as undone, run `quorate task retry %s --force`; otherwise %s", id, ifUndone)
+	case p.Callback.Callback != "":
+		return errCallbackConflict(id, p.Callback)
 	case p.Unlocked != "":
 		return problem.RetryNeedsChoice.TaskErrorf(id, "task %s has lost the lock under which it saved step %q, so the steps of that block may be stale", id, p.Unlocked).
 			WithHint("`quorate task retry %s --from-step %q` runs the block again; --force keeps its saved steps", id, p.Unlocked)

@@ -225,6 +225,7 @@ func (n *Tasks) registerHandlers() {
 	route.Handle(n.Router, route.MethodDerived, n.derivedHere)
 	route.Handle(n.Router, route.MethodMatchesKey, n.compareLocal)
 	route.Handle(n.Router, route.MethodRetryPlan, n.retryPlanHere)
+	route.Handle(n.Router, route.MethodCallbackConflict, n.callbackConflictHere)
 	route.Handle(n.Router, route.MethodEarlierRetry, n.earlierRetryHere)
 	route.Handle(n.Router, route.MethodCoveredChildren, n.coveredChildrenHere)
 	route.Handle(n.Router, route.MethodRelatives, n.relativesHere)
