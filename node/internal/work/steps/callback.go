@@ -165,6 +165,6 @@ func (s *Service) DeliverCallback(ctx context.Context, to VerifiedCallback, valu
 
 // callbackUnavailable logs the cause of a temporary failure, which the caller may not see.
 func (s *Service) callbackUnavailable(cause error) error {
-	s.Logger.Debug("callback failed", "layer", "L4", "error", cause)
+	s.Cfg.Logger.Debug("callback failed", "layer", "L4", "error", cause)
 	return problem.CallbackUnavailable.Errorf("the cluster cannot accept the call now")
 }
