@@ -284,6 +284,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.CallbackSignal{ID: id, Step: "encode/!callback", First: 300, Name: "encode@0123456789abcdef", Key: "k", Value: []byte(`1`)},
 		&task.EndBackoff{ID: id, Epoch: 7, By: "ann"},
 		&task.RecordRequests{Claim: by, Requests: []string{"a=1", "b=2"}},
+		&task.SetRevision{Claim: by, Revision: 3},
 		&task.LendReservation{ID: id, AsOf: 9, Tasks: []TaskID{id}},
 		&task.RetryRun{OnNewState: task.IgnoreNewState, Command: &Retry{ID: id, By: "ann"}},
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, By: "ann"},

@@ -35,6 +35,7 @@ type shardHistory struct {
 	now       int64            // ledger time: the maximum over all entries
 	messages  []pendingMessage // unread messages
 	steps     []savedStep      // in log order
+	revisions []runRevision    // likewise
 	led       led
 }
 

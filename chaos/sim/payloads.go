@@ -91,6 +91,7 @@ func (c *checker) checkContent(w *checkedMachine) {
 		return
 	}
 	c.checkSteps(w, w.applied)
+	c.checkRevisions(w, w.applied)
 	live := map[ledger.TaskID]task.Brief{}
 	shard.Live(func(b task.Brief) bool {
 		live[b.ID] = b

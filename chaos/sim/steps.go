@@ -36,6 +36,7 @@ func (s *sim) stepCommand(n int) []byte {
 		&task.Signal{ID: id, Name: "go", Key: node, Value: payloadOf(n)},
 		&task.Suspend{Claim: by, Names: []string{"go#" + name}, Need: 1},
 		&task.FilePart{Claim: by, Name: "file" + name, Upload: uint64(n), Data: payloadOf(n), Value: fmt.Append(nil, n)},
+		&task.SetRevision{Claim: by, Revision: uint32(1 + n)},
 	}
 	if len(s.check.shards[uint32(s.shard)].steps) == 0 && s.chance(3) {
 		return commands[0].Append(nil)
@@ -53,6 +54,7 @@ func (c *checker) recordSteps(w *checkedMachine, e raftstore.Entry, outcomes [][
 		if err != nil || bad != nil || o.Code != ledger.OK {
 			continue
 		}
+		c.recordRevision(w, e.Index, x, o)
 		s := savedStep{task: o.ID, index: e.Index}
 		switch x := x.(type) {
 		case *task.SaveSteps:

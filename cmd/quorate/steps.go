@@ -130,6 +130,7 @@ func historyRows(t *api.Task) (rows [][]string) {
 	add(t.SkippedUndos > 0, "skipped undos", "%d, because another workflow shares the work; see `quorate task why %s`", t.SkippedUndos, t.TaskID)
 	add(len(t.Callers) > 1, "shared by", "%d workflows, such as %s", len(t.Callers), strings.Join(t.Callers[:min(len(t.Callers), 3)], ", "))
 	add(len(t.Versions) > 0, "versions", "%s", text.Shown(strings.Join(t.Versions, ", ")))
+	add(t.Revision > 0, "revision", "%d", t.Revision)
 	add(t.RunKey != "", "run of key", "%s", text.Shown(t.RunKey))
 	add(len(t.Message) > 0, "message", "%s", text.Shown(string(t.Message)))
 	add(t.ForkedFrom != "", "forked from", "%s", t.ForkedFrom)

@@ -21,6 +21,7 @@ type taskListCmd struct {
 	Last            int  `placeholder:"N" help:"List the newest N tasks (1 to 1000), newest first. By default the list starts with the oldest."`
 	Count           bool `env:"-" help:"Print only the number of tasks."`
 	ByCause         bool `env:"-" help:"Count the tasks by capability and innermost error, with * in place of IDs."`
+	ByRevision      bool `env:"-" help:"Count the open and the retryable tasks by capability and revision. A task that has not begun counts as revision 0."`
 }
 
 func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
@@ -28,6 +29,9 @@ func (c *taskListCmd) Run(ctx context.Context, con console, cl *client.Client) e
 	f.Partial = c.Partial
 	if split := c.Action != "" && c.Action != f.Action; split && !c.JSON {
 		say(con.err, "hint: read as %s; --capability says the same\n", commandLine([]string{"--action", f.Action, "--target", f.Target}))
+	}
+	if c.ByRevision {
+		return c.countRevisions(ctx, con, cl, f)
 	}
 	bar := newProgressBar(con, "searched", c.JSON)
 	if c.Count || c.ByCause {

@@ -107,6 +107,9 @@ var commands = [256]commandInfo{
 	// Callbacks
 	196: onTasks[CallbackSignal](shard.Format9),
 
+	// Revisions
+	227: onTasks[SetRevision](shard.Format9),
+
 	// Locks in workflows
 	218: onTasks[LendReservation](shard.Format6),
 	224: onTasks[MarkBlock](shard.Format6),

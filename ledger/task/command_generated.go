@@ -1083,6 +1083,23 @@ func (c *CallbackSignal) read(r *wire.Reader) {
 	c.Value = r.Bytes()
 }
 
+const kindSetRevision wire.Kind = 227
+
+func (*SetRevision) CommandKind() wire.Kind { return kindSetRevision }
+
+// Append implements Command.
+func (c *SetRevision) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = c.Claim.append(dst)
+	dst = wire.AppendUint(dst, uint64(c.Revision))
+	return dst
+}
+
+func (c *SetRevision) read(r *wire.Reader) {
+	c.Claim.read(r)
+	c.Revision = r.Uint32()
+}
+
 const kindLendReservation wire.Kind = 218
 
 func (*LendReservation) CommandKind() wire.Kind { return kindLendReservation }

@@ -181,6 +181,8 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 		return t.filePart(c)
 	case *RecordRequests:
 		return t.recordRequests(c)
+	case *SetRevision:
+		return t.setRevision(c)
 	case *Continue:
 		return t.continueTask(c)
 	case *Fork:

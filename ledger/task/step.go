@@ -28,6 +28,7 @@ import (
 //	step_publish.go   published values
 //	step_requests.go  the submissions and signals of a handler
 //	step_callback.go  secret URLs that send signals
+//	step_revision.go  the revision of a run
 //	step_read.go      queries
 
 // Limits of a task's steps. They are part of format 3.
@@ -422,7 +423,7 @@ func (x *stepSet) hash(h uint64) uint64 {
 func (x *stepSet) rowSize() int {
 	n := 156 + 17*len(x.open) + 29*len(x.retries)
 	if x.history != nil {
-		n += 87 + len(x.history.Versions)
+		n += 92 + len(x.history.Versions)
 	}
 	if x.recovery != nil {
 		n += x.recovery.rowSize()

@@ -39,6 +39,7 @@ func (t *Tasks) continueTask(c *Continue) shard.Outcome {
 	t.restartSteps(i, e)
 	x.leaveBlocks()
 	h.Continuations++
+	h.Revision = 0
 	h.ContinuedMillis, h.Rewrites = t.now, 0
 	x.rewinds++
 	t.leaveLostHistory(e)

@@ -191,7 +191,7 @@ func (s *Step) payloads() (list []*stepPayload) {
 func (t *Tasks) inheritSteps(e, source *entry) {
 	x, from := e.stepSet(), source.steps.summary()
 	x.seq, x.count, x.unread = from.Seq, from.Count, from.Unread
-	x.history = &StepHistory{Rewrites: from.Rewrites, Mismatched: from.Mismatched, Versions: from.Versions,
+	x.history = &StepHistory{Rewrites: from.Rewrites, Mismatched: from.Mismatched, Versions: from.Versions, Revision: from.Revision,
 		ForkedFrom: source.id, KeyPath: keyPath(source.id, from), base: from.base, authors: from.authors}
 	if from.Run.Key != "" {
 		x.run = &KeyedRun{Key: from.Run.Key}

@@ -38,6 +38,7 @@ type StepHistory struct {
 	Versions        string // one line each, oldest first
 	ForkedFrom      shard.TaskID
 	KeyPath         [16]byte // if set, it replaces the task's own path in [ChildPath]
+	Revision        uint32   // see [SetRevision]
 
 	authors       string // see Authors
 	forks         string // the IDs of the copies that were made of this task
@@ -47,7 +48,8 @@ type StepHistory struct {
 }
 
 func (h *StepHistory) append(dst []byte) []byte {
-	for _, n := range [...]uint32{h.Rewrites, h.Mismatched, h.Continuations, h.base, h.signalKeys} {
+	dst = wire.AppendUint(dst, uint64(h.Revision)<<32|uint64(h.Rewrites)) // the upper half is 0 before format 9
+	for _, n := range [...]uint32{h.Mismatched, h.Continuations, h.base, h.signalKeys} {
 		dst = wire.AppendUint(dst, uint64(n))
 	}
 	dst = wire.AppendString(wire.AppendInt(wire.AppendInt(dst, h.reachedMillis), h.ContinuedMillis), h.Versions)
@@ -56,7 +58,8 @@ func (h *StepHistory) append(dst []byte) []byte {
 }
 
 func readStepHistory(r *wire.Reader) *StepHistory {
-	h := &StepHistory{Rewrites: r.Uint32(), Mismatched: r.Uint32(), Continuations: r.Uint32(), base: r.Uint32(), signalKeys: r.Uint32(),
+	first := r.Uint()
+	h := &StepHistory{Revision: uint32(first >> 32), Rewrites: uint32(first), Mismatched: r.Uint32(), Continuations: r.Uint32(), base: r.Uint32(), signalKeys: r.Uint32(),
 		reachedMillis: r.Int(), ContinuedMillis: r.Int(), Versions: strings.Clone(r.Text()), forks: strings.Clone(r.Text()),
 		authors: strings.Clone(r.Text())}
 	r.Fixed(h.ForkedFrom[:])

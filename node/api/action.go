@@ -93,6 +93,7 @@ type TaskTxn struct {
 	ExplicitRetries bool `json:"explicit_retries,omitempty" doc:"The retry policy has the default values, but was set by the submitter, so it also applies in an outage"`
 
 	Versions        []string        `json:"versions,omitempty" doc:"The code versions of the workers that ran its steps, oldest first; the last 16"`
+	Revision        int             `json:"revision,omitempty" doc:"The revision of the code with which its run began; absent if it is 0"`
 	UnreadSignals   int             `json:"unread_signals,omitempty" doc:"Number of acknowledged signals that no handler has received"`
 	MismatchedSteps int             `json:"mismatched_steps,omitempty" doc:"Number of steps whose outcome a replay gave to a call with other arguments"`
 	Continuations   int             `json:"continuations,omitempty" doc:"How often the task has continued with a new input and without steps"`

@@ -28,6 +28,12 @@ const StepProtocol3 = 3
 // fields only if its [Lease] or a [StepPage] names this format or a later one, because an older node rejects them.
 const OutageFormat = 6
 
+// RevisionFormat is the ledger format since which a run can have a revision; see [StepsRequest].
+const RevisionFormat = 9
+
+// MaxRevision is the highest revision of a run.
+const MaxRevision = 1<<31 - 1
+
 // Limits of [StepsRequest].Requests.
 const (
 	MaxRecordedRequests     = 1024
@@ -145,6 +151,8 @@ type StepsRequest struct {
 	Code     string   `json:"code,omitempty" doc:"Up to 32 bytes that identify the worker's code, if the task's listing has another value. Step protocol 3"`
 
 	Requests []string `json:"requests,omitempty" doc:"Up to 1024 distinct texts of up to 128 bytes, which identify the submissions and signals that the handler has made since its last step. Listings return them, so that a replay does not repeat those requests. Ledger format 6"`
+
+	Revision int `json:"revision,omitempty" doc:"The revision of the worker's code, in a request without steps or notes. A run that has saved nothing takes it, and any other run keeps its own. The response has the run's revision. Ledger format 9"`
 }
 
 // StepsBatch saves steps of several tasks.
@@ -189,6 +197,8 @@ type StepPage struct {
 	LedgerFormat int      `json:"ledger_format,omitempty" doc:"In a listing, the cluster's ledger format; absent before format 6"`
 	Outage       bool     `json:"outage,omitempty" doc:"In a listing: the previous attempt ended with the outage of a step, and the task waits for its end. That step need not be tried again within this attempt"`
 	Requests     []string `json:"requests,omitempty" doc:"In a listing, the recorded requests that belong to this page"`
+
+	Revision int `json:"revision,omitempty" doc:"In a listing, and in the response to a revision: the revision with which the run began; absent if it is 0"`
 }
 
 // SuspendRequest ends a lease without using an attempt. The task waits until enough steps have finished.

@@ -193,6 +193,7 @@ var Kinds = [256]KindInfo{
 	223: {"DocumentSwap", OwnerControl, 3},
 	224: {"MarkBlock", OwnerTask, 6},
 	226: {"ClockStep", OwnerShard, 3},
+	227: {"SetRevision", OwnerTask, 9},
 	228: {"WithOutputPatch", OwnerTask, 8},
 	229: {"AgentContact", OwnerControl, 6},
 	230: {"ResourcePut", OwnerControl, 3},

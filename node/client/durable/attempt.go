@@ -42,6 +42,8 @@ type Attempt struct {
 	Handoff *api.Told
 	// RunKey is the key of a [Keyed] run, as passed to [Declared.Send].
 	RunKey string
+	// Revision is the one with which the run began, or 0; see the option [Revision].
+	Revision int
 
 	app          *App
 	lease        api.Lease
@@ -77,6 +79,7 @@ func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attem
 		a.log.replaying = len(l.KeptSteps.Steps) > 0
 		a.Key = numbered(a.Key, l.KeptSteps.Round)
 		a.RunKey = l.KeptSteps.Key
+		a.Revision = l.KeptSteps.Revision
 	}
 	if l.Checkpoint != nil {
 		a.mu.version = l.Checkpoint.Version

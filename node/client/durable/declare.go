@@ -69,8 +69,12 @@ func (d *Declared[In, Out]) performer(handler func(context.Context, In) (Out, er
 	if outageWait == nil && d.app.outageWait > 0 {
 		outageWait = &d.app.outageWait
 	}
+	revision := d.declaredSettings().revision
 	return func(ctx context.Context, a *Attempt) (any, error) {
 		a.outageWait = outageWait
+		if err := a.decideRevision(ctx, revision); err != nil {
+			return nil, err
+		}
 		return call(ctx, a.lease.Input, handler)
 	}
 }

@@ -66,6 +66,9 @@ func (r *run) readKept() (err error) {
 	defer r.mu.Unlock()
 	r.protocol2 = protocol >= api.StepProtocol
 	r.protocol3 = protocol >= api.StepProtocol3
+	if r.attempt == nil && page.Revision > 0 { // only an App declares revisions
+		return r.declineLocked(newerRevision(page.Revision, 0))
+	}
 	r.reportsOutages = r.Lease.LedgerFormat >= api.OutageFormat
 	r.afterOutage = page.Outage
 	r.round = page.Round

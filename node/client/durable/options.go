@@ -54,6 +54,7 @@ type settings struct {
 	stateTTL    time.Duration
 	quiet       time.Duration
 	maxSignals  int
+	revision    int
 	identity    *any
 	identityBy  any // a func(In) any
 

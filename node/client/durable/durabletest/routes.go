@@ -63,6 +63,7 @@ func (c *cluster) serve() (err error) {
 	route(c, "POST /v1/tasks/{id}/checkpoint", func(t *task, _ *http.Request, in api.Checkpoint) any {
 		in.SavedAt = new(c.timestamp())
 		t.Checkpoint = &in
+		t.begin(0)
 		return nil
 	})
 	route(c, "POST /v1/reservations", c.reserve)
@@ -132,6 +133,7 @@ func putFile(t *task, r *http.Request, content []byte) any {
 	name := r.PathValue("name")
 	if t.steps[name] == nil {
 		t.files[name] = content
+		t.begin(0)
 		t.complete(&step{Step: api.Step{Name: name, Kind: api.StepFile}}, t.c.encode(api.File{TaskID: t.TaskID, Name: name,
 			Size: int64(len(content)), SHA256: fmt.Sprintf("%x", sha256.Sum256(content)), ContentType: r.Header.Get("Content-Type")}))
 	}

@@ -56,7 +56,7 @@ func (t *task) openSteps() []*step {
 }
 
 func (t *task) page(after uint64) api.StepPage {
-	page := api.StepPage{Next: t.seq, Code: t.code, CodeSince: t.codeSince, Round: t.rollbacks + 1}
+	page := api.StepPage{Next: t.seq, Code: t.code, CodeSince: t.codeSince, Round: t.rollbacks + 1, Revision: t.Revision}
 	inOutage := t.outage.ended && (t.outage.waiting || t.outage.resumed)
 	page.Outage = inOutage && t.outage.inStep && t.hasDefaultPolicy()
 	if after == 0 {
@@ -72,6 +72,8 @@ func (t *task) page(after uint64) api.StepPage {
 }
 
 func (t *task) save(in api.StepsRequest) (page api.StepPage, e *api.Error) {
+	t.begin(in.Revision)
+	page.Revision = t.Revision
 	if in.Code != "" && in.Code != t.code {
 		t.code = in.Code
 		t.codeSince = t.seq

@@ -58,6 +58,7 @@ type task struct {
 	isUndo    bool
 	undone    bool // an ancestor's undo covers it, so no call gets it again
 	rewound   bool // a retry has deleted its step
+	hasBegun  bool // its run keeps its revision
 
 	readyAt        time.Time
 	suspension     *api.SuspendRequest
@@ -300,6 +301,8 @@ func (t *task) isUnreached() bool {
 func (t *task) isResumable() bool { return t.rewound && t.finished() && t.State != completed }
 
 func (t *task) continueWith(in api.ContinueRequest) {
+	t.hasBegun = false
+	t.Revision = 0
 	clear(t.locks)
 	t.withdraw(in.Withdrawn)
 	if t.isOpenRun() {

@@ -32,14 +32,14 @@ type cluster struct {
 	authority string        // before any rotation
 }
 
-func startCluster(t *testing.T) (c cluster) {
+func startCluster(t *testing.T, env ...string) (c cluster) {
 	var err error
 	if *binary == "" {
 		*binary, err = proc.Build(t.Context(), t.TempDir())
 		must(t, err)
 		t.Cleanup(func() { *binary = "" })
 	}
-	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: *binary, Secure: true, Shards: 4, Args: []string{"--auto-approve", "pay:*"}})
+	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: *binary, Secure: true, Shards: 4, Args: []string{"--auto-approve", "pay:*"}, Env: env})
 	must(t, err)
 	t.Cleanup(c.Close)
 	cfg, err := c.Client(t.Context(), "ann", "admin", "approver")
@@ -106,6 +106,7 @@ func TestConformance(t *testing.T) {
 	}
 	if len(sdks) > 0 {
 		start("relay", func(t *testing.T) { relay(t, c, sdks) })
+		start("revisions under format 8", func(t *testing.T) { revisionsUnderFormat8(t, sdks) })
 	}
 	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
 		for _, s := range sdks {

@@ -25,6 +25,9 @@ var scenarios = map[string]func(*fixture){
 	},
 	"effect as a rollback": effectAsRollback,
 
+	"revisions":               revisions,
+	"revisions in the runner": revisionsInTheRunner,
+
 	"lost lease beside an action": lostLeaseBesideAnAction,
 
 	"replicas":       replicas,

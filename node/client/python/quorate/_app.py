@@ -31,6 +31,7 @@ from ._tasks.task import Handle, Task
 from ._transport.link import Link, io_loop, start
 from ._worker.effects import EffectHandler, RollbackHandler, VerifyHandler
 from ._worker.handler import Handler, KeyedHandler
+from ._worker.revision import checked_revision
 from ._worker.worker import MAX_HELD, Worker, WorkerOptions
 
 In = TypeVar("In")
@@ -132,6 +133,7 @@ class App:
         keyed: bool = False,
         state_ttl: Duration | None = None,
         outage_wait: Duration | None = None,
+        revision: int = 0,
         **defaults: Unpack[TaskOptions],
     ) -> _Decorator:
         """Decorates the handler of "action:target". It may run more than once for a task.
@@ -143,11 +145,14 @@ class App:
 
         Set outage_wait if the handler goes on after a step's error, as with `finally` or `t.map`. Its steps and children
         then wait that long in an outage before they raise. Default: the app's.
+
+        To change the handler only for new runs, raise revision, and test `t.revision`. Upgrade every worker's SDK first.
         """
 
         def declare(function: Callable[..., Any], /) -> Task[Any, Any]:
             handler = KeyedHandler(function) if keyed else Handler(function)
             handler.outage_wait = wait
+            handler.revision = revision
             task: Task[Any, Any] = Task(
                 self._link, capability, defaults, {}, lambda: handler.result_type, limit, lambda: handler.input_type
             )
@@ -165,6 +170,7 @@ class App:
             raise ValueError(f"{next(iter(timing))} has no effect without cron")
         if timing and "deadline" in defaults:
             raise ValueError("a scheduled task cannot have a deadline; use attempt_timeout")
+        checked_revision(revision)
         keyed_fields = _keyed_fields(keyed, state_ttl, cron, limit)
         wait = self._outage_wait if outage_wait is None else seconds(outage_wait)
         return declare

@@ -73,6 +73,8 @@ class _BaseContext:
             self.key += f"~{number}"
         self.run_key: str = (lease.get("kept_steps") or {}).get("key", "")
         """In a keyed workflow, the key that was passed to `send`."""
+        self.revision: int = attempt.revision
+        """The handler's revision when this run began, or 0 if it declared none."""
         self.context: Any = lease.get("context")
         """The submitted context. For a verifier, it describes the effect, and for an undo task the step that it undoes."""
         self.fleet: str = lease.get("fleet_id", "")

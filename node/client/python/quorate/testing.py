@@ -40,6 +40,7 @@ from ._records import Step
 from ._steps.store import FINAL_STATES
 from ._tasks.attempt import NOTES_FORMAT, Attempt, block
 from ._tasks.task import Task
+from ._worker.revision import checked_revision
 from ._worker.worker import Worker, WorkerOptions
 
 __all__ = ["Effect", "Run", "WaitingError", "run"]
@@ -75,9 +76,10 @@ def run(
     answers: Mapping[str, object] | None = None,
     results: Mapping[Any, object] | None = None,
     within: Duration | None = None,
+    revision: int | None = None,
 ) -> "Run[Out]":
     """Runs a task until it ends or waits for something that is not supplied. See the methods of Run for the options."""
-    started = Run(app, task, input)
+    started = Run(app, task, input, revision=revision)
     for name, values in (signals or {}).items():
         if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
             raise TypeError(f"signals[{name!r}] is {values!r}; use a list with the value of each signal")
@@ -98,14 +100,20 @@ def _handler_loop(process: int) -> asyncio.AbstractEventLoop:
 
 
 class Run(Generic[Out]):
-    """A task under test. Nothing runs until `resume`."""
+    """A task under test. Nothing runs until `resume`.
 
-    def __init__(self, app: App, task: Task[In, Out], input: In | None = None, *, key: str = "test") -> None:
+    With revision, the run counts as begun under that revision. By default it takes the one that its handler declares.
+    """
+
+    def __init__(
+        self, app: App, task: Task[In, Out], input: In | None = None, *, key: str = "test", revision: int | None = None
+    ) -> None:
         self._app, self._cluster = app, MemoryCluster()
         self._deploys = 0
         self._declare()
         spec = task._spec(input, {}, strict=True)
         self._root = self._cluster.create(spec)
+        self._root.revision = None if revision is None else checked_revision(revision)
         self._task = task
         if self._root.spec.get("keyed"):
             keyed = self._cluster.key({name: value for name, value in spec.items() if name != "deadline"}, key)

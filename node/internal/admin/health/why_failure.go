@@ -166,7 +166,8 @@ func describeBackoff(s *api.Step) string {
 func waitsForCode(t *api.Task) bool {
 	queued := t.State == "ready" || t.State == "submitted" && !t.Suspended
 	mismatched := cause.Unreadable.Matches(t.CauseCode, t.LastError)
-	return queued && mismatched && t.StepCount > 0
+	begun := t.StepCount > 0 || t.Revision > 0
+	return queued && mismatched && begun
 }
 
 // whyMismatched explains a task that waits for a worker with matching code.
@@ -178,6 +179,9 @@ func whyMismatched(w *api.Why, t *api.Task) {
 	w.Details = append(w.Details, "deploy the code that saved the steps, and the task continues by itself",
 		"or run the changed step and all later steps again: quorate task retry "+t.TaskID+" --from-step NAME",
 		"an effect that the new code requests with another input or key can then happen a second time")
+	if t.Revision > 0 {
+		w.Details = append(w.Details, fmt.Sprintf("the run has revision %d, also after a retry; only a handler that declares at least that revision runs it", t.Revision))
+	}
 }
 
 // checkMismatches reports a task that waits for matching code. The ledger has no index of them, so it reads only the

@@ -50,7 +50,7 @@ func classOf(c ledger.Command) class {
 		if !c.Discards() {
 			return classHelper
 		}
-	case *task.Reserve, *task.MessageSend, *task.SaveSteps, *task.RecordRequests, *task.Signal, *task.CallbackSignal, *task.AnswerStep:
+	case *task.Reserve, *task.MessageSend, *task.SaveSteps, *task.RecordRequests, *task.SetRevision, *task.Signal, *task.CallbackSignal, *task.AnswerStep:
 		return classHelper
 	}
 	return classOther

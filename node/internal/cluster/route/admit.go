@@ -204,6 +204,8 @@ func stepClaim(c ledger.Command) (*task.Claim, string) {
 		return &c.Claim, ledger.VerbStep
 	case *task.RecordRequests:
 		return &c.Claim, ledger.VerbStep
+	case *task.SetRevision:
+		return &c.Claim, ledger.VerbStep
 	case *task.FilePart:
 		return &c.Claim, ledger.VerbStep
 	case *task.Continue:

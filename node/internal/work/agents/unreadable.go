@@ -61,7 +61,8 @@ func reassignable(t *api.Task, notDone bool) bool {
 
 // waitsForCode reports whether a task that no agent can read waits instead of failing.
 func waitsForCode(t *api.Task, notDone bool, format uint8) bool {
-	return format >= ledger.Format5 && t.StepCount > 0 && reassignable(t, notDone)
+	begun := t.StepCount > 0 || t.Revision > 0
+	return format >= ledger.Format5 && begun && reassignable(t, notDone)
 }
 
 // unreadableHere runs on the shard's leader. It reports whether another agent should try now.

@@ -140,6 +140,7 @@ func readReplica(m *route.TaskMachine, q *readRequest) (r readResponse, err erro
 	r = readResponse{Seq: p.Seq, Need: p.Need, DueMillis: p.DueMillis, Finished: p.State.Terminal(), Fleet: p.Fleet,
 		StepPage: api.StepPage{Steps: make([]api.Step, len(p.Steps)), Next: uint64(p.Next), More: p.Next < p.Seq, State: p.State.String(), Version: p.Version()}}
 	r.Key = p.Run.Key
+	r.Revision = int(p.Revision)
 	r.Guarded = p.Run.Guarded
 	r.Repeats = p.Run.OnNewState == task.RepeatOnNewState
 	if !q.NoValues && !q.SmallValues {
@@ -209,7 +210,7 @@ func Kept(m *route.TaskMachine, t *task.Task, budget *int) (*api.StepPage, error
 	case t.Steps.Seq == 0 && t.Steps.Run.Key == "":
 		return nil, nil
 	case *budget <= 0:
-		r := readResponse{StepPage: api.StepPage{Steps: []api.Step{}, More: true, Key: t.Steps.Run.Key}}
+		r := readResponse{StepPage: api.StepPage{Steps: []api.Step{}, More: true, Key: t.Steps.Run.Key, Revision: int(t.Steps.Revision)}}
 		r.addRecovery(&t.Steps.Recovery)
 		return &r.StepPage, nil
 	}

@@ -24,6 +24,9 @@ func (s *Service) Save(ctx context.Context, id string, r api.StepsRequest) (api.
 }
 
 func (s *Service) save(ctx context.Context, c *task.SaveSteps, r *api.StepsRequest) (api.StepPage, error) {
+	if r.Revision != 0 {
+		return s.setRevision(ctx, c.Claim, r.Revision)
+	}
 	if err := s.recordRequests(ctx, c.Claim, r.Requests); err != nil {
 		return api.StepPage{}, err
 	}
@@ -81,7 +84,7 @@ func (s *Service) SaveMany(ctx context.Context, b Batch) (api.StepsBatchResult, 
 		switch c, err := s.parse(ctx, t.TaskID, &t.StepsRequest); {
 		case err != nil:
 			set(i, api.StepPage{}, err)
-		case hasChildren(c), slices.ContainsFunc(c.Steps, isUndo), len(t.Reached)+len(t.Requests) > 0, slices.ContainsFunc(t.Steps, isFailedItem),
+		case hasChildren(c), slices.ContainsFunc(c.Steps, isUndo), len(t.Reached)+len(t.Requests) > 0, t.Revision != 0, slices.ContainsFunc(t.Steps, isFailedItem),
 			s.throttled(c, t.Steps) || s.tasks.Quotas.LimitsSteps():
 			slow.Go(func() { p, err := s.save(ctx, c, &t.StepsRequest); set(i, p, err) })
 		default:
@@ -123,6 +126,8 @@ func (s *Service) parse(ctx context.Context, id string, r *api.StepsRequest) (*t
 	switch {
 	case err != nil:
 		return nil, err
+	case r.Revision != 0:
+		return &task.SaveSteps{Claim: claim}, s.checkRevision(ctx, r)
 	case len(r.Steps) > api.MaxStepBatch:
 		return nil, problem.TooManySteps.Errorf("the request has %d steps; the limit is %d", len(r.Steps), api.MaxStepBatch)
 	}

@@ -93,6 +93,7 @@ func renderDeferral(out *api.Task, x *lease.Deferral) ledger.State {
 func renderSteps(out *api.Task, s *task.StepSummary) {
 	out.StepCount, out.Suspended, out.CreatedByStep = int(s.Count), s.Need > 0, s.Owned
 	out.RunKey = s.Run.Key
+	out.Revision = int(s.Revision)
 	out.Dismissed = s.Dismissed
 	out.UnreadSignals, out.MismatchedSteps = int(s.Unread), int(s.Mismatched)
 	out.Continuations, out.ContinuedAt = int(s.Continuations), spec.TimePtr(s.ContinuedMillis)

@@ -175,6 +175,7 @@ def begin(t, o):
         "body": lambda: handler("body")(t, Order(item)),
         "map": lambda: children() if "kind" in o else t.map(name, fn, o["items"], **wait),
         "try": lambda: try_else(t, o) if plain else try_else_async(t, o),
+        "revised": lambda: revised(t, o) if plain else revised_async(t, o),
         "finally": lambda: try_finally(t, o) if plain else try_finally_async(t, o),
         "patiently": lambda: evaluate_all(t, [each | {"outage_wait": OUTAGE_WAIT} for each in o["of"]]),
         "publish": lambda: t.publish(**{name: item}),
@@ -191,6 +192,18 @@ def begin(t, o):
         "stream": lambda: t.stream(name, generate, t, item),
         "file": lambda: t.file(name, generate(t, item)),
     }[o["do"]]()
+
+
+def revised(t: quorate.Context, operation: dict[str, Any]) -> int:
+    if t.revision >= 1:
+        evaluate_program(t, operation.get("of", []))
+    return t.revision
+
+
+async def revised_async(t: quorate.AsyncContext, operation: dict[str, Any]) -> int:
+    if t.revision >= 1:
+        await evaluate_program_async(t, operation.get("of", []))
+    return t.revision
 
 
 def try_else(t: quorate.Context, operation: dict[str, Any]) -> Any:
@@ -333,7 +346,8 @@ def request(op, arg):
             options = {name: arg[name] for name in ("key", "lease", "attempt_timeout") if name in arg}
             return invoke(tasks[arg["kind"]], "submit", Order(arg["item"]), **options).id
         if op == "test":
-            run = testing.run(app, tasks["flow"], Order(arg["item"]), signals=arg["signals"], answers=arg["answers"])
+            options = given(arg, signals="signals", answers="answers", revision="revision")
+            run = testing.run(app, tasks["flow"], Order(arg["item"]), **options)
             steps = [f"{step.name}:{step.kind}:{step.state}" for step in run.steps]
             return {"state": run.state, "result": run.result() if run.state == "completed" else None, "steps": steps}
         if op == "peek":
@@ -360,12 +374,13 @@ def request(op, arg):
 
 app = quorate.App()
 flow_lease = float(os.environ.get("FLOW_LEASE", 60))
+revision = int(os.environ.get("REVISION", 0))
 quickly: Any = {} if "DEFAULT_RETRIES" in os.environ else {"retry_delay": 0.01}
 tasks = {
     "task": app.task(f"job:{target}", **quickly)(handler("task")),
     "effect": app.effect(f"pay:{target}", handler("effect"), verify=handler("verify"), **quickly),
     "unverified": app.effect(f"wire:{target}", handler("effect"), approvers=1),
-    "flow": app.task(f"flow:{target}", lease=flow_lease, **quickly)(flow if style == "sync" else flow_async),
+    "flow": app.task(f"flow:{target}", lease=flow_lease, revision=revision, **quickly)(flow if style == "sync" else flow_async),
     "flow_effect": app.effect(f"pay:{target}.flow", flow if style == "sync" else flow_async),
 }
 if "DEFAULT_RETRIES" in os.environ:

@@ -103,6 +103,7 @@ async function evaluate(t: q.Context, o: Operation): Promise<unknown> {
       case "body": return await handler("body")(t, { item: o.item });
       case "map": return await fanOut(t, o, fn);
       case "try": return await tryElse(t, o);
+      case "revised": return await inOrder(t, t.revision >= 1 ? o.of ?? [] : []).then(() => t.revision);
       case "finally": return await tryFinally(t, o);
       case "patiently": return await inOrder(t, o.of.map((each) => ({ ...each, outageWait })));
       case "publish": return await t.publish({ [o.name]: o.item }).then(() => null);
@@ -213,7 +214,7 @@ const tasks: Record<"task" | "effect" | "unverified" | "flow" | "flow_effect" | 
   task: app.task(`job:${target}`, handler<string>("task"), quickly),
   effect: app.effect(`pay:${target}`, handler<string>("effect"), { verify: handler<q.Verdict<string>>("verify"), ...quickly }),
   unverified: app.effect(`wire:${target}`, handler<string>("effect"), { approvers: 1 }),
-  flow: app.task(`flow:${target}`, flow, { ...quickly, lease: Number(FLOW_LEASE) * 1000 }),
+  flow: app.task(`flow:${target}`, flow, { ...quickly, lease: Number(FLOW_LEASE) * 1000, revision: Number(process.env.REVISION ?? 0) }),
   flow_effect: app.effect(`pay:${target}.flow`, flow),
   patient_flow: DEFAULT_RETRIES ? app.task(`patient:${target}`, flow, { outageWait }) : app.remote(`patient:${target}`),
   limited: LIMIT ? app.task(`limited:${target}`, handler<string>("task"), { limit: { key: "item", each: 1, rate: LIMIT } }) : app.remote(`limited:${target}`),

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -34,7 +35,8 @@ const outageWait = time.Hour
 
 func declareFlows(app *durable.App) {
 	lease := must(time.ParseDuration(cmp.Or(os.Getenv("FLOW_LEASE"), "60") + "s"))
-	tasks["flow"] = durable.Task(app, "flow:"+target, flow, quickly(durable.Lease(lease))...)
+	revision := durable.Revision(must(strconv.Atoi(cmp.Or(os.Getenv("REVISION"), "0"))))
+	tasks["flow"] = durable.Task(app, "flow:"+target, flow, quickly(durable.Lease(lease), revision)...)
 	if os.Getenv("DEFAULT_RETRIES") != "" {
 		tasks["patient_flow"] = durable.Task(app, "patient:"+target, flow, durable.OutageWait(outageWait))
 	}
@@ -125,6 +127,8 @@ func (o operation) perform(ctx context.Context) (any, error) {
 		return durable.Step(ctx, o.Name, sequence, o.Of, o.waitOptions()...)
 	case "try":
 		return o.try(ctx)
+	case "revised":
+		return o.revised(ctx)
 	case "finally":
 		return o.finally(ctx)
 	case "patiently":
@@ -163,6 +167,15 @@ func (o operation) perform(ctx context.Context) (any, error) {
 	}
 	file, err := durable.File(ctx, o.Name, chunks, o.Item)
 	return []any{file.Name, file.Size, file.SHA256}, err
+}
+
+// revised runs Of if the run's revision is at least 1, and returns that revision.
+func (o operation) revised(ctx context.Context) (revision int, err error) {
+	revision = durable.Current(ctx).Revision
+	if revision >= 1 {
+		_, err = sequence(ctx, o.Of)
+	}
+	return revision, err
 }
 
 // try runs Else if a step of Of fails. With Raise, it then returns that step's error.
@@ -302,9 +315,14 @@ func inRunner(ctx context.Context, raw json.RawMessage) any {
 		Item    string
 		Signals map[string][]any
 		Answers map[string]any
+
+		Revision *int
 	}
 	must(0, json.Unmarshal(raw, &arg))
 	run := durabletest.New(ctx, tasks["flow"], order{arg.Item})
+	if arg.Revision != nil {
+		run.Revision(*arg.Revision)
+	}
 	for name, values := range arg.Signals {
 		for _, value := range values {
 			run.Signal(name, value)

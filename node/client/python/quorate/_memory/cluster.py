@@ -84,6 +84,7 @@ class MemoryCluster(Cluster):
             "code": task.code,
             "code_since": task.code_since,
             "round": task.round,
+            "revision": task.revision or 0,
             "key": task.key.name if task.key else "",
             "outage": (task.outlasts_outage or task.is_resumed) and task.has_outage_in_step,
             "requests": [record for _, record in task.requests],
@@ -187,6 +188,10 @@ class MemoryCluster(Cluster):
 
     def _write(self, task: Record, route: str, body: Any) -> Json:
         assert task.holder
+        if task.revision is None and route.partition("/")[0] in ("steps", "files", "checkpoint"):
+            task.revision = body.get("revision", 0) if route == "steps" else 0
+        if route == "steps" and "revision" in body:
+            return {"steps": [], "revision": task.revision}
         if route == "steps" or route.startswith("files/"):
             seq = task.seq
             response = self._save(task, body) if route == "steps" else self._store(task, unquote(route.partition("/")[2]), body)
@@ -554,6 +559,7 @@ class MemoryCluster(Cluster):
     def _continue(self, task: Record, body: Json) -> None:
         task.withdraw(body["withdrawn"])
         task.continuations += 1
+        task.revision = None
         self.locks.release_all(task)
         if task.key:
             task.is_guarded = False

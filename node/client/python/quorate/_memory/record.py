@@ -36,6 +36,7 @@ class Record:
     seq: int = 0
     attempts: int = 1
     continuations: int = 0
+    revision: int | None = None  # None until the run has begun
     failures: int = 0
     outages: int = 0  # counted apart from the failures under the default retry policy
     outlasts_outage: bool = False  # it has more retries for the current outage than for another error

@@ -85,6 +85,7 @@ class Attempt:
         self.ending: dict[str, Any] | ReleaseError | None = None  # replaces the handler's own outcome
         self.protocol: int = lease.get("step_protocol") or (lease.get("kept_steps") or {}).get("step_protocol", 1)
         self.knows_outages: bool = lease.get("ledger_format", 0) >= OUTAGE_FORMAT  # an older node rejects their fields
+        self.revision: int = (lease.get("kept_steps") or {}).get("revision", 0)  # see _worker/revision.py
         self.outage_wait: float | None = None  # of the task or the app
         self.requests = Requests()
         self.is_outage: Classifier | None = None

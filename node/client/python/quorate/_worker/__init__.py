@@ -7,6 +7,7 @@ Files:
     completions  reports outcomes in batches
     abandoned    limits and reports the handlers that ignore their stop signal
     handler      calls a handler, and turns its result or error into an outcome
+    revision     decides a run's revision before its handler starts
     effects      the same for exactly_once effects and their verifiers
 
 Context and AsyncContext (../_context.py) belong to this folder too. They are a handler's `t`: checkpoints, log, reserve,

@@ -61,6 +61,7 @@ class Handler:
         )
         self._arguments = count
         self.outage_wait: float | None = None
+        self.revision = 0
         self._function, self._parameters = function, list(signature.parameters)
         self.module: str = getattr(function, "__module__", None) or ""
         self._warnings: set[str] = set()

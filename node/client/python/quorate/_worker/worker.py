@@ -25,6 +25,7 @@ from .abandoned import Abandoned
 from .completions import Completions
 from .handler import MIN_DELAY, Handler, Settlement, failure, without_result
 from .renewals import Renewals
+from .revision import decide_revision
 from .session import Session
 
 MAX_HELD = 1024  # tasks, including those whose handlers wait, but not abandoned ones
@@ -282,6 +283,8 @@ class Worker:
             return failure(attempt, error)
         if (attempt.lease.get("kept_steps") or {}).get("more"):
             await _first(attempt.load_steps(), asyncio.wait([asyncio.wrap_future(attempt.stopped)]))
+        if refusal := await decide_revision(attempt, handler.revision):
+            return refusal
         if limit := attempt.lease.get("attempt_timeout_seconds"):
             attempt.time_limit = time.monotonic() + limit
         outcome = handler.start(attempt, input, self._handler_loop)

@@ -15,6 +15,7 @@ import { Query } from "./tasks/query.js";
 import { Declaration, splitCapability } from "./tasks/task.js";
 import { Cluster } from "./transport/cluster.js";
 import { effectPerformer, type Performer, rollbackPerformer, taskPerformer, verifyPerformer } from "./worker/handlers.js";
+import { checkedRevision } from "./worker/revision.js";
 import { maxHeld, Worker } from "./worker/worker.js";
 
 type NotInferred<T> = [T][T extends unknown ? 0 : never]; // NoInfer needs TypeScript 5.4
@@ -54,9 +55,10 @@ export class App {
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
   task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): DeclaredTask<In, Out> {
-    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}, step);
+    const { revision = 0, ...defaults } = options;
+    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, defaults, {}, step);
     const outageWaitMs = options.outageWait === undefined ? this.outageWaitMs || undefined : milliseconds(options.outageWait);
-    return this.add(task, [[capability, taskPerformer(handler, options.parse, outageWaitMs)]], handler);
+    return this.add(task, [[capability, taskPerformer(handler, options.parse, outageWaitMs, checkedRevision(revision))]], handler);
   }
 
   /** Declares a side effect that is never repeated without evidence that it did not happen.

@@ -31,6 +31,7 @@ import { isBackoff } from "./steps/history.js";
 import { Attempt, notesFormat } from "./tasks/attempt.js";
 import type { Declaration } from "./tasks/task.js";
 import { type Performer, performerFor } from "./worker/handlers.js";
+import { checkedRevision } from "./worker/revision.js";
 
 const optionNames = ["signals", "answers", "results", "within", "app"];
 const maxRuns = 1000; // of one task in one call, so that an endless workflow fails its test
@@ -79,12 +80,13 @@ export interface TestRun<Out> {
   retry(options?: TestOptions & { app?: App; fromStep?: string; force?: boolean }): Promise<TestRun<Out>>;
 }
 
-/** Runs the task and its children until nothing more can happen. */
-export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions & { key?: string } = {}): Promise<TestRun<Out>> {
-  const { key, ...rest } = options;
+/** Runs the task and its children until nothing more can happen.
+ * With `revision`, the run counts as begun under that revision. By default it takes the one that its handler declares. */
+export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions & { key?: string; revision?: number } = {}): Promise<TestRun<Out>> {
+  const { key, revision, ...rest } = options;
   const spec = toJSON((task as unknown as Declaration<In, Out>).spec(input, {})) as Spec;
   if (!performerFor(app["performers"], spec)) throw new TypeError(`the app has no handler for ${task.capability}`);
-  return new Runner<Out>(app, spec, key).resume(rest);
+  return new Runner<Out>(app, spec, key, revision).resume(rest);
 }
 
 class Runner<Out> {
@@ -100,8 +102,9 @@ class Runner<Out> {
   private epoch = 0;
   private deploys = 0;
 
-  constructor(private app: App, spec: Spec, keyName?: string) {
+  constructor(private app: App, spec: Spec, keyName?: string, revision?: number) {
     this.first = this.cluster.create(spec);
+    if (revision !== undefined) this.first.revision = checkedRevision(revision);
     if (this.first.spec.keyed) {
       const key = this.cluster.key(this.first.capability, keyName ?? "test");
       key.spec = { ...spec, deadline: undefined };

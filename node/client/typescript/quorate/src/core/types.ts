@@ -91,6 +91,8 @@ export interface DeclareOptions<In> extends TaskOptions {
   /** How long the handler's steps and children wait in an outage before they throw. Set it if the handler catches errors,
    * has steps in `finally` or uses t.map. Only app.task accepts it. Default: the app's, or 0. */
   outageWait?: Duration;
+  /** To change the handler only for new runs, raise it, and test `t.revision`. Upgrade every worker's SDK first. Only app.task accepts it. */
+  revision?: number;
   /** Checks and converts the input. A task that it rejects goes to other capable workers, and then fails. */
   parse?: Validator<In>;
   /** Only `send` starts the handler, for one run per key at a time. Its input is the key's state, undefined at first.
@@ -279,6 +281,8 @@ export interface Context extends Steps {
   readonly key: string;
   /** The key of a keyed run, or "". All runs of the key share it, so it is no idempotency key. */
   readonly runKey: string;
+  /** The handler's revision when this run began, or 0 if it declared none. */
+  readonly revision: number;
   /** The submitted context. For a verifier, it describes the effect. */
   readonly context: unknown;
   readonly fleet: string;

@@ -35,6 +35,7 @@ export interface Spec extends Pick<Lease, "action" | "target" | "input" | "conte
 type StepRequest = Partial<Step> & { name: string; task?: Spec; detached?: boolean; due_in_seconds?: number; publish?: boolean; outage_wait_seconds?: number };
 
 interface StepsRequest {
+  revision?: number;
   steps: StepRequest[];
   unreached?: string[];
   reached?: string[];
@@ -82,6 +83,8 @@ export class MemoryTask {
   checkpoint?: Lease["checkpoint"];
   /** A handler skips the steps up to here on purpose. */
   checkpointSeq = 0;
+  /** Undefined until the run has begun. */
+  revision?: number;
   seq = 0;
   attempts = 1;
   failures = 0;
@@ -205,7 +208,7 @@ export class MemoryTask {
 
   page(after: number): StepPage {
     const isHidden = (step: Step): boolean => Boolean(step.unreached && this.childOf(step)?.resumes); // so that a map's item gets its name again
-    return { steps: [...this.steps.values()].filter((step) => step.seq > after && !isHidden(step)), next: this.seq, code: this.code, code_since: this.codeSince, round: this.round, key: this.keyed?.name };
+    return { steps: [...this.steps.values()].filter((step) => step.seq > after && !isHidden(step)), next: this.seq, code: this.code, code_since: this.codeSince, round: this.round, revision: this.revision, key: this.keyed?.name };
   }
 
   /** Creates or finishes a step. */
@@ -306,6 +309,7 @@ export class MemoryCluster extends Cluster {
       case "POST checkpoint":
         task.checkpoint = structuredClone(body);
         task.checkpointSeq = task.seq;
+        task.revision ??= 0;
         return {};
       default: throw unsupported();
     }
@@ -341,11 +345,14 @@ export class MemoryCluster extends Cluster {
   private store(task: MemoryTask, name: string, bytes: Buffer, type?: string): object {
     const value = { task_id: task.id, name, size: bytes.length, sha256: createHash("sha256").update(bytes).digest("hex"), content_type: type };
     task.files.set(name, bytes);
+    task.revision ??= 0;
     this.add(task, name, { kind: "file", state: "done", value });
     return value;
   }
 
   private save(task: MemoryTask, body: StepsRequest): object {
+    task.revision ??= body.revision ?? 0;
+    if (body.revision) return { steps: [], revision: task.revision };
     task.uncaught = body.uncaught ?? task.uncaught;
     for (const record of body.requests ?? []) {
       task.requests.delete(record); // a repeated note counts at its latest position
@@ -511,6 +518,7 @@ export class MemoryCluster extends Cluster {
     task.files.clear();
     task.requests.clear();
     task.checkpoint = undefined;
+    task.revision = undefined;
     task.spec.input = s.input;
     for (const { name, value } of unread) task.signal(name, value);
   }

@@ -30,6 +30,7 @@ export interface StepPage {
   code?: string;
   code_since?: number;
   round?: number;
+  revision?: number;
   key?: string;
   ledger_format?: number;
   outage?: boolean;

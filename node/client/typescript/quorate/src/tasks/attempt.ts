@@ -63,6 +63,9 @@ export interface Lease {
 export type Extensions = Pick<AppOptions, "isOutage" | "middleware">;
 
 export class Attempt {
+  /** Of the run and of its handler; see worker/revision.ts. */
+  revision: number;
+  declaredRevision = 0;
   readonly claim: { agent_id: string; epoch: number };
   readonly path: string;
   readonly isEffect: boolean;
@@ -146,6 +149,7 @@ export class Attempt {
     this.isEffect = lease.guarantee === "exactly_once" || lease.guarantee === "atp-3";
     this.protocol2 = (lease.step_protocol ?? 0) >= 2;
     this.protocol3 = (lease.step_protocol ?? 0) >= 3;
+    this.revision = lease.kept_steps?.revision ?? 0;
     this.format6 = (lease.ledger_format ?? 0) >= outageFormat;
     this.ended = new Scope(workerEnded);
     this.held = new Scope(this.ended);

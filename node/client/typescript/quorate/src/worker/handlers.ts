@@ -22,6 +22,7 @@ import type { Attempt } from "../tasks/attempt.js";
 import { failure, type Settlement, success } from "../tasks/outcome.js";
 import { cleanUp } from "./cleanup.js";
 import { contextOf } from "./context.js";
+import { decideRevision } from "./revision.js";
 
 /** Performs an attempt. It never throws. */
 export type Performer = (attempt: Attempt) => Promise<Settlement>;
@@ -35,7 +36,7 @@ function requireFunction(handler: unknown): void {
   if (typeName(handler).endsWith("GeneratorFunction")) throw new TypeError("the handler is a generator, so calling it runs nothing; use return instead of yield");
 }
 
-export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validator<unknown>, outageWaitMs?: number): Performer {
+export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validator<unknown>, outageWaitMs?: number, revision = 0): Performer {
   requireFunction(handler);
   observeRaces();
   const perform: Performer = async (attempt) => {
@@ -49,6 +50,7 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
   };
   return (attempt) => {
     attempt.outageWaitMs = outageWaitMs;
+    attempt.declaredRevision = revision;
     const middleware = attempt.extensions?.middleware;
     if (!middleware?.length) return perform(attempt);
     attempt.hooks = new Hooks(attempt, middleware);
@@ -103,6 +105,7 @@ async function runHandler<In>(attempt: Attempt, handler: Handler<In, unknown>, i
     const reason = attempt.obstacle();
     if (reason) throw new ReleaseError(`the handler was not started: ${reason}`, { notDone: true });
     if (attempt.lease.kept_steps) await root.journal.load();
+    if (attempt.declaredRevision || attempt.revision) await decideRevision(attempt);
     attempt.context = contextOf(root);
     attempt.handler = handler;
     adapterHooks.beforeHandler?.(handler);
