@@ -15,6 +15,8 @@
 //   - Workflows that the latest release has suspended finish after an upgrade of the nodes and the SDKs, also after a
 //     handled failure, after a submission and in a backoff. Run
 //     "go test -tags e2e ./chaos/e2e/applications -run RollingUpgradeWithSteps".
+//   - Each of a thousand runs receives its provider's callbacks once, while nodes and workers are killed. Run
+//     "go test -tags e2e ./chaos/e2e/applications -run CallbacksThroughKills".
 //   - In Python, suspensions, stops, concurrent branches, effects and asyncio timeouts save the right steps. Run
 //     "go test -tags e2e ./chaos/e2e/applications -run PythonSteps".
 //   - The OpenAI Agents SDK for Python repeats no finished model or tool call after a kill or a wait. Run

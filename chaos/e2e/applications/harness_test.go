@@ -51,9 +51,13 @@ func startCluster(t *testing.T, args ...string) cluster {
 	return startClusterOf(t, currentBinary(t), args...)
 }
 
-func startClusterOf(t *testing.T, path string, args ...string) (c cluster) {
+func startClusterOf(t *testing.T, path string, args ...string) cluster {
+	return startShardedCluster(t, path, 2, args...)
+}
+
+func startShardedCluster(t *testing.T, path string, shards int, args ...string) (c cluster) {
 	var err error
-	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: path, Secure: true, Shards: 2, Args: args})
+	c.Cluster, err = proc.Start(t.Context(), proc.Config{Binary: path, Secure: true, Shards: shards, Args: args})
 	must(t, err)
 	t.Cleanup(c.Close)
 	c.access, err = c.Client(t.Context(), "operator", "admin")

@@ -40,6 +40,8 @@ type Config struct {
 	IsOutage func(err error) (outage, decided bool)
 	// Middleware surrounds the app's attempts and steps. The first is the outermost.
 	Middleware []Middleware
+	// PublicURL is where other services reach the nodes, for the URLs of [Callback]; default QUORATE_PUBLIC_URL.
+	PublicURL string
 }
 
 func strictByDefault() bool { return os.Getenv("QUORATE_STRICT") == "1" }
@@ -52,6 +54,7 @@ type App struct {
 	outageWait time.Duration
 	isOutage   func(error) (outage, decided bool)
 	middleware []Middleware
+	publicURL  string
 	*reporter
 
 	testVersion string // makes each app other code for the test runner
@@ -71,6 +74,9 @@ func New(cfg Config) (app *App, err error) {
 		return nil, fmt.Errorf("durable: %w", err)
 	}
 	app = &App{client: cfg.Client, fleet: cfg.Fleet, outageWait: cfg.OutageWait, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
+	if app.publicURL, err = resolvePublicURL(cfg.PublicURL); err != nil {
+		return nil, fmt.Errorf("durable: %w", err)
+	}
 	app.isOutage = cfg.IsOutage
 	app.middleware = slices.Clone(cfg.Middleware)
 	app.strict = cfg.Strict || strictByDefault()

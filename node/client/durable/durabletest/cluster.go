@@ -35,6 +35,7 @@ type cluster struct {
 	byKey      map[string]*task
 	answers    map[string]json.RawMessage
 	outcomes   map[string]any
+	calls      []call // that the URL of their callback has not received yet
 	began, now time.Time
 	err        error // a mistake in the test
 
@@ -122,6 +123,7 @@ func (c *cluster) run(limit time.Time) error {
 		switch {
 		case slices.ContainsFunc(c.tasks, (*task).isBusy):
 			c.wait(c.ctx)
+		case slices.ContainsFunc(c.tasks, (*task).receiveCall):
 		case slices.ContainsFunc(c.keys, (*key).proceed):
 		case slices.ContainsFunc(c.tasks, c.proceed):
 		case slices.ContainsFunc(c.tasks, (*task).lendLocks):

@@ -140,6 +140,9 @@ func (t *task) requestRetry(fromStep string, force bool) error {
 	if !force && t.hasNewState() && t.hasUnnamedEffect() {
 		return reject(http.StatusConflict, "retry_needs_choice", newStateError)
 	}
+	if _, _, conflict := t.renewCallbacks(t.repeatedSteps(fromStep), fromStep); conflict != nil && !force {
+		return conflict
+	}
 	t.forced = force
 	t.repeats = mayRepeat
 	t.guarded = t.guarded && !mayRepeat
@@ -186,24 +189,11 @@ func (t *task) retry(fromStep string) {
 		t.rollback.current.retry("")
 		return
 	}
-	dropped := t.publishedAfter(t.fatalFailures(nil))
-	for _, failure := range t.fatalFailures(nil) {
-		dropped = append(dropped, failure)
-		for _, later := range t.workAfter(failure) {
-			dropped = append(dropped, t.list(func(s *step) bool { return within(s.Name, later.Name) })...)
-		}
+	for _, s := range t.rewoundSteps(fromStep) {
+		t.forgetRequests(s)
 	}
-	rewinding := false
-	for _, s := range t.inOrder() {
-		rewinding = rewinding || s.Undone && s.TaskID != "" || within(s.Name, fromStep)
-		rewinding = rewinding || s.Undone && s.Kind != api.StepUndo
-		if rewinding {
-			t.forgetRequests(s)
-		}
-		if rewinding || s.Undone || s.ErrorCode == cancelled {
-			dropped = append(dropped, s)
-		}
-	}
+	dropped, renewed, _ := t.renewCallbacks(t.repeatedSteps(fromStep), fromStep) // requestRetry has reported a conflict
+	t.discardSignalsOf(renewed)
 	t.rewind(dropped)
 	if t.rollback != nil {
 		t.rollbacks++
@@ -218,6 +208,36 @@ func (t *task) retry(fromStep string) {
 	t.failures = 0
 	t.outage = outageState{byHand: true, waitSeconds: t.outage.waitSeconds}
 	t.readyAt = t.c.now
+}
+
+// rewoundSteps returns the steps from fromStep, or from the first one that was undone.
+func (t *task) rewoundSteps(fromStep string) []*step {
+	steps := t.inOrder()
+	first := slices.IndexFunc(steps, func(s *step) bool {
+		isUndone := s.Undone && (s.TaskID != "" || s.Kind != api.StepUndo)
+		return isUndone || within(s.Name, fromStep)
+	})
+	if first < 0 {
+		return nil
+	}
+	return steps[first:]
+}
+
+// repeatedSteps returns the steps that a retry runs again.
+func (t *task) repeatedSteps(fromStep string) []*step {
+	dropped := t.publishedAfter(t.fatalFailures(nil))
+	for _, failure := range t.fatalFailures(nil) {
+		dropped = append(dropped, failure)
+		for _, later := range t.workAfter(failure) {
+			dropped = append(dropped, t.list(func(s *step) bool { return within(s.Name, later.Name) })...)
+		}
+	}
+	for _, s := range t.inOrder() {
+		if s.Undone || s.ErrorCode == cancelled {
+			dropped = append(dropped, s)
+		}
+	}
+	return append(dropped, t.rewoundSteps(fromStep)...)
 }
 
 // restart makes the steps of a keyed run start again for a newer state. Its messages and effects stay.

@@ -48,6 +48,7 @@ func (c *cluster) serve() (err error) {
 	route(c, "GET /v1/tasks/{id}", readTask)
 	route(c, "POST /v1/tasks", c.submit)
 	route(c, "POST /v1/tasks/{id}/signals", sendSignal)
+	route(c, "POST /v1/tasks/{id}/callbacks", createCallback)
 	route(c, "POST /v1/keyed/send", c.send)
 	route(c, "GET /v1/keyed", c.keyState)
 	route(c, "GET /v1/tasks/{id}/steps", listSteps)
@@ -57,6 +58,7 @@ func (c *cluster) serve() (err error) {
 	route(c, "POST /v1/tasks/{id}/suspend", suspend)
 	route(c, "POST /v1/leases/settle", c.settle)
 	route(c, "POST /v1/tasks/{id}/continue", func(t *task, _ *http.Request, in api.ContinueRequest) any {
+		t.discardSignalsOf(t.tickets())
 		t.continueWith(in)
 		return nil
 	})

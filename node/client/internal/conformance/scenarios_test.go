@@ -28,6 +28,9 @@ var scenarios = map[string]func(*fixture){
 	"revisions":               revisions,
 	"revisions in the runner": revisionsInTheRunner,
 
+	"callbacks":              callbacks,
+	"callback without a URL": inTurn(nil, callbackWithoutPublicURL),
+
 	"lost lease beside an action": lostLeaseBesideAnAction,
 
 	"replicas":       replicas,

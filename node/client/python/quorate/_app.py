@@ -24,6 +24,7 @@ from ._middleware import Middleware
 from ._proxy.settings import SharedProxy
 from ._query import BulkResult
 from ._rules import Limit
+from ._steps.callbacks import checked_public_url
 from ._tasks.attempt import block, bridge
 from ._tasks.query import Bulk, BulkVerb, FilterValue, count_tasks, list_tasks
 from ._tasks.rules import put_rule
@@ -87,6 +88,7 @@ class App:
         is_outage: Returns whether an error is an outage. After None it gets the error's cause, and then the built-in rules
             apply. It may be called repeatedly. A PermanentError, or a stream's failure after its first text, is never one.
         middleware: Hooks around attempts and steps. The first is the outermost.
+        public_url: Where other services reach the nodes, for the URLs of `t.callback`. Default: QUORATE_PUBLIC_URL.
     """
 
     def __init__(
@@ -103,6 +105,7 @@ class App:
         outage_wait: Duration = 0,
         is_outage: Callable[[Exception], bool | None] | None = None,
         middleware: Sequence[Middleware] = (),
+        public_url: str | None = None,
     ) -> None:
         if is_outage is not None and (not callable(is_outage) or isinstance(is_outage, type) or is_async(is_outage)):
             raise TypeError(f"is_outage is {is_outage!r}; use a plain function of the error that returns True, False or None")
@@ -110,6 +113,7 @@ class App:
             raise TypeError(f"middleware is {middleware!r}; use a list of instances of quorate.Middleware")
         self._is_outage = is_outage
         self._middleware = tuple(middleware)
+        self._public_url = checked_public_url(public_url or os.environ.get("QUORATE_PUBLIC_URL", ""))
         if patience is None:
             text = os.environ.get("QUORATE_PATIENCE") or "30s"
             patience = 0 if text == "0" else text
@@ -443,6 +447,7 @@ class App:
             declarations=[task._declaration() for task in self._tasks],
             is_outage=self._is_outage,
             middleware=self._middleware,
+            public_url=self._public_url,
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

@@ -32,6 +32,7 @@ from ._core import codec as _codec
 from ._core.config import log
 from ._core.options import Duration, seconds
 from ._errors import UNCAUGHT_MARK, TaskFailedError, describe
+from ._memory.callbacks import PUBLIC_URL, call_back
 from ._memory.cluster import MemoryCluster
 from ._memory.keys import Key
 from ._memory.record import Record
@@ -120,6 +121,7 @@ class Run(Generic[Out]):
             keyed.state = spec.get("input")
             keyed.begin(self._root)
         self._answers: dict[str, list[Any]] = {}
+        self._calls: list[tuple[str, Any]] = []  # of callbacks whose URL has not received them yet
         self._results: dict[str, Callable[[Any], object]] = {}  # by step name or capability
         self._exempt: set[str] = set()  # the results that have had their warning, or were supplied by a declaration
         self._held: dict[Attempt, asyncio.Task[None]] = {}
@@ -143,6 +145,16 @@ class Run(Generic[Out]):
     def answer(self, name: str, value: object) -> Self:
         """Answers the next question with that step name, such as ok, ok~2 or tool/ok, in the task or a child."""
         self._answers.setdefault(name, []).append(_codec.encode(value))
+        return self
+
+    def callback(self, name: str, value: object = None) -> Self:
+        """Stands for a POST to the URL of the callback with that step name, in the task or a child.
+
+        It is delivered once that URL exists. A repeated value adds nothing.
+        """
+        if self._has_ended():
+            raise RuntimeError(f"the task is {self._root.state}, so it accepts no callback")
+        self._calls.append((name, _codec.encode(value)))
         return self
 
     def supply(self, child: str | Task[Any, Any], outcome: object) -> Self:
@@ -276,7 +288,7 @@ class Run(Generic[Out]):
 
     async def _run(self, limit: float) -> None:
         options = WorkerOptions("test", False, None, 1, 0, lambda: asyncio.sleep(0), strict=True, code=f"deploy-{self._deploys}")
-        options = replace(options, is_outage=self._app._is_outage, middleware=self._app._middleware)
+        options = replace(options, is_outage=self._app._is_outage, middleware=self._app._middleware, public_url=PUBLIC_URL)
         worker = Worker(self._cluster, self._app._handlers, options, _handler_loop(os.getpid()))
         if not worker.handler(self._root.spec["action"], self._root.spec["target"]):
             raise ValueError(f"the app has no handler for {self._root.capability}")
@@ -335,7 +347,7 @@ class Run(Generic[Out]):
                 return
 
     def _deliver(self) -> bool:
-        """Applies the supplied answers and results. Returns whether any was due."""
+        """Applies the supplied answers, callbacks and results. Returns whether any was due."""
         delivered = False
         for task in self._cluster.tasks.values():
             if task.state in (*FINAL_STATES, "rolling_back"):
@@ -343,6 +355,10 @@ class Run(Generic[Out]):
             for name, values in self._answers.items():
                 if values and (step := task.steps.get(name)) and (step["kind"], step["state"]) == ("question", "open"):
                     task.change(name, state="done", value=values.pop(0))
+                    delivered = True
+            for call in list(self._calls):
+                if call_back(task, *call):
+                    self._calls.remove(call)
                     delivered = True
             names = task.step, without_index(task.step), task.capability
             stub = next((self._results[name] for name in names if name in self._results), None)

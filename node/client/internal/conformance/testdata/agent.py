@@ -165,6 +165,11 @@ def begin(t, o):
     def fn(item):
         return handler("step")(t, Order(item))
 
+    def use_url(url: str) -> Any:
+        return evaluate_all(
+            t, [*o.get("of", ()), {"do": "call", "name": "job", "kind": o["kind"], "item": url}, *o.get("else", ())]
+        )
+
     def children() -> Any:
         options = {"key": lambda order: o["key"] + order.item} if "key" in o else {}
         return t.map(name, tasks[o["kind"]], map(Order, o["items"]), **options, **wait)
@@ -184,6 +189,7 @@ def begin(t, o):
         "call": lambda: t.call(name, tasks[o["kind"]], Order(item), **given(o, key="key", detached="detached"), **wait),
         "sleep": lambda: t.sleep(name, o["seconds"]),
         "signal": lambda: t.signal(name, **given(o, timeout="seconds")),
+        "callback": lambda: t.callback(name, use_url if "kind" in o else fn, identity=name),
         "ask": lambda: t.ask(name, item, **given(o, to="to", schema="schema", timeout="seconds")),
         "first": lambda: t.first(name, **{b["name"]: (lambda b=b: begin(t, b)) if plain else begin(t, b) for b in o["of"]}),
         "all": lambda: on_threads(t, o["of"]) if plain else asyncio.gather(*(evaluate_async(t, b) for b in o["of"])),

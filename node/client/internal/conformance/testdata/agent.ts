@@ -109,6 +109,7 @@ async function evaluate(t: q.Context, o: Operation): Promise<unknown> {
       case "publish": return await t.publish({ [o.name]: o.item }).then(() => null);
       case "submit": return await tasks.task.submit({ item: o.item }).then(() => null);
       case "undo": return await t.undo(o.name, tasks[o.kind ?? "task"], { item: o.item }).then(() => null);
+      case "callback": return await t.callback(o.name, (url) => (o.kind ? inOrder(t, [...o.of ?? [], { ...o, do: "call", name: "job", item: url }, ...o.else ?? []]) : fn(url)));
       case "all": return await Promise.all(o.of.map((each) => evaluate(t, each)));
       case "stream": return await t.stream(o.name, () => chunks(t, o.item));
       case "continue": return await t.continueWith({ item: o.item });

@@ -154,6 +154,8 @@ func (o operation) perform(ctx context.Context) (any, error) {
 		return nil, durable.Sleep(ctx, o.Name, o.duration())
 	case "signal":
 		return durable.Signal[any](ctx, o.Name, o.options()...)
+	case "callback":
+		return durable.Callback(ctx, o.Name, useURL, o)
 	case "ask":
 		return durable.Ask[any](ctx, o.Name, o.Item, o.options()...)
 	case "first":
@@ -176,6 +178,16 @@ func (o operation) revised(ctx context.Context) (revision int, err error) {
 		_, err = sequence(ctx, o.Of)
 	}
 	return revision, err
+}
+
+// useURL gives a callback's URL to the function of a step or, with a kind, to a child between Of and Else.
+func useURL(ctx context.Context, url string, o operation) (err error) {
+	if o.Kind == "" {
+		_, err = function(ctx, url)
+		return err
+	}
+	_, err = sequence(ctx, slices.Concat(o.Of, []operation{{Do: "call", Name: "job", Kind: o.Kind, Item: url}}, o.Else))
+	return err
 }
 
 // try runs Else if a step of Of fails. With Raise, it then returns that step's error.

@@ -5,6 +5,7 @@ Files:
     record    one task
     retries   the decision after a failed attempt
     recovery  the steps that run again, undo tasks and changed calls
+    callbacks the URLs of t.callback, their signals, and what a retry does with them
     keys      keyed workflows: mailboxes, state and the order of runs
     guard     a keyed run that has restarted with a new state
     locks     reservations

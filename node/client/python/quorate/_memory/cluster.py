@@ -19,6 +19,7 @@ from .._steps.operations import MAX_STEPS
 from .._steps.store import FINAL_STATES
 from .._transport.cluster import Cluster, Node, Raw
 from .._transport.tls import Trust
+from .callbacks import create_callback, discard_callback_signals, renew_callbacks
 from .guard import REPEAT_ERROR, find_repeat, is_inside_map, is_send
 from .keys import NEW_STATE_ERROR, Key
 from .locks import MemoryLocks
@@ -129,6 +130,8 @@ class MemoryCluster(Cluster):
             return {"next": body["offset"] + len(body["text"].encode())}
         if task.state != "running":
             raise _rejection("stale_lease", f"the task is {task.state}")
+        if route == "callbacks":
+            return create_callback(body["name"])
         if route in ("start", "renew"):
             return {}
         self.notify()
@@ -486,11 +489,12 @@ class MemoryCluster(Cluster):
             raise _rejection("retry_needs_choice", f"{', '.join(later)} ran after the failure; pass from_step or force")
         if task.key:
             self._choose_on_new_state(task, task.key, force)
-        if first:
-            cut = min(int(step.get("first") or step["seq"]) for step in first)
-            task.requests = [(seq, record) for seq, record in task.requests if seq < cut]
+        cut = min((int(step.get("first") or step["seq"]) for step in first), default=math.inf)
         first += [step for step in task.steps.values() if step.get("undone")]
-        Rewind(task, is_requested=True, start=min((step["began"] for step in first), default=math.inf)).apply()
+        rewind = Rewind(task, is_requested=True, start=min((step["began"] for step in first), default=math.inf))
+        renew_callbacks(task, rewind.dropped, not from_step, force, self._has_standing_effect)
+        rewind.apply()
+        task.requests = [(seq, record) for seq, record in task.requests if seq < cut]
         if task.state == "rolled_back":
             task.round += 1
             task.code_since = task.seq
@@ -507,6 +511,10 @@ class MemoryCluster(Cluster):
             task.state = "queued"
             task.code_since = task.seq  # its steps may have had an older state as their argument
             task.key.retried.append(task)
+
+    def _has_standing_effect(self, step: Json) -> bool:
+        effects = self._effects(self.tasks[step["task_id"]]) if "task_id" in step else []
+        return any(effect.state == "completed" and not effect.is_undone for effect in effects)
 
     def _awaits_retry(self, task: Record) -> bool:
         return task.state == "ready" and task.attempts > 1 and task.ready_at > self.now
@@ -558,6 +566,7 @@ class MemoryCluster(Cluster):
 
     def _continue(self, task: Record, body: Json) -> None:
         task.withdraw(body["withdrawn"])
+        discard_callback_signals(task)
         task.continuations += 1
         task.revision = None
         self.locks.release_all(task)

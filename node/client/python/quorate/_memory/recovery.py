@@ -46,7 +46,7 @@ class Rewind:
                 outer = outer.rpartition("/")[0]
             self._inner[outer].append(step)
         self.later: list[str] = []  # the work that began after a failure
-        self._dropped: set[str] = set()
+        self.dropped: set[str] = set()
         self._sweep("", start)
 
     def _sweep(self, function: str, start: float) -> None:
@@ -61,9 +61,9 @@ class Rewind:
         self.later += [step["name"] for step in work if step["name"] in after and not step.get("undone")]
         for step in steps:
             if step["name"] in after or step["changed"] >= start or step["name"].startswith(function + BACKOFF):
-                self._dropped.update(inner["name"] for inner in steps_of(self._task, step["name"]))
+                self.dropped.update(inner["name"] for inner in steps_of(self._task, step["name"]))
         for step in failures:
-            self._dropped.add(step["name"])
+            self.dropped.add(step["name"])
             self._sweep(step["name"], start)
 
     def _repeats(self, step: Json, function: str, progress: int) -> bool:
@@ -78,7 +78,7 @@ class Rewind:
     def apply(self) -> None:
         task = self._task
         for name, step in list(task.steps.items()):
-            if name not in self._dropped or (step["kind"] == "undo" and not step.get("undone")):
+            if name not in self.dropped or (step["kind"] == "undo" and not step.get("undone")):
                 continue
             if (step["kind"], step["state"]) == ("signal", "done"):
                 step["unread"] = True

@@ -16,6 +16,7 @@ Files:
     uncaught      finds the failed steps behind a handler's error
     ending        closes an attempt's steps, and reports which errors were uncaught
     signal_waits  passes an abandoned wait for a signal on to the next one
+    callbacks     creates and saves the URL of t.callback
     content       uploads the text of t.stream and the bytes of t.file
     locks         t.reserve's reservations, and their replay
     checkpoints   the format of the checkpoints of a task and its steps

@@ -22,6 +22,7 @@ from .moves import MoveDetector, decode_sums
 
 MAX_SCOPE_BYTES = 256
 BACKOFF = "/!try"  # between the name of a step and the number of its failed try
+CALLBACK = "!callback"  # the step that has the URL of the callback around it
 UNDO = "!undo"  # after the name of the step that is undone
 PUBLISH = "!publish:"  # before the published names
 
@@ -157,7 +158,8 @@ class Names:
         saved = history.below.get(prefix[:-1], []) if prefix else list(history.known)
         history.expect(saved)
         steps = [history.known[name] for name in saved if not history.known[name].get("unread")]
-        steps = [step for step in steps if not step["name"].startswith(prefix[:-1] + BACKOFF)]  # no call claims them
+        unclaimed = prefix[:-1] + BACKOFF, prefix + CALLBACK  # by any call of the function
+        steps = [step for step in steps if not step["name"].startswith(unclaimed)]
         self._ahead = deque(sorted(steps, key=lambda step: (step["state"] == "open", step["seq"])))
         if not prefix:
             history.find_last(steps)

@@ -147,6 +147,17 @@ class BlockingSteps(_HasSteps):
         """
         return drive(self._steps.signals(name, returns, quiet, max, timeout))
 
+    def callback(
+        self, name: str, function: Callable[[str, *Args], object], /, *args: *Args, **options: Unpack[StepOptions]
+    ) -> str:
+        """A step that passes a secret URL to the function, which gives it to another service. Returns the name of a signal.
+
+        Each POST of a new body to the URL becomes that signal, so read it in a loop until the expected event arrives.
+        The URL starts with the app's public_url, and works until the task ends or continues. An interrupted function runs
+        again with the same URL. It may call an effect, and its result is discarded.
+        """
+        return drive(self._steps.callback(name, function, args, options))
+
     def publish(self, /, **values: object) -> None:
         """Saves values for a handle's `get` and `wait`. It is a step, so a replay does not bring back an older value."""
         drive(self._steps.publish(values))
@@ -305,6 +316,12 @@ class AsyncSteps(_HasSteps):
     ) -> list[Any]:
         """See Context.signals."""
         return await self._steps.signals(name, returns, quiet, max, timeout)
+
+    async def callback(
+        self, name: str, function: Callable[[str, *Args], object], /, *args: *Args, **options: Unpack[StepOptions]
+    ) -> str:
+        """See Context.callback."""
+        return await self._steps.callback(name, function, args, options)
 
     def publish(self, /, **values: object) -> Awaitable[None]:
         """See Context.publish. Like undo, it blocks on the thread of a plain step function."""

@@ -54,9 +54,10 @@ from .._tasks.attempt import THROTTLED_SECONDS, YIELDED, Attempt
 from .._tasks.keyed import Send, new_message_id
 from .._tasks.task import Task
 from . import identity as _identity
+from .callbacks import saved_callback
 from .content import MAX_STEP_BYTES, FileContent, TextStream, feed
 from .ending import Ending
-from .history import PUBLISH, UNDO, DiffersError, Json, question_identity
+from .history import CALLBACK, PUBLISH, UNDO, DiffersError, Json, question_identity
 from .identity import Identity
 from .middleware import around_step
 from .operations import MAX_STEPS, Operations
@@ -106,6 +107,27 @@ class Steps:
             if not frame.tries and frame.name in self._store.history.below:
                 restore_inside(self._store, [(frame.name, function, args)])
             return self._value(frame.name, hint)
+
+    async def callback(self, name: str, function: Callable[..., Any], args: tuple[Any, ...], options: StepOptions) -> str:
+        retry = self._retry(name, options)
+        if not callable(function):
+            _discard(function)
+            raise self._store.fatal(f"callback {name!r} needs a function of the URL, as in t.callback(name, function, argument)")
+
+        def save(_: object, took: float) -> Future:  # the function's result may echo the URL
+            return self._store.save([self.operations.request(frame, value=saved["signal"], took_seconds=took)])[0]
+
+        with self._open_call(name, function, args, options) as frame:
+            self._require_distinct(frame, function, args, options)
+            if await self._kept(frame.name, "value"):
+                self._report_replay(frame)
+            else:
+                saved = await saved_callback(self._attempt, self._store, self.operations, frame)
+                await self._tries.perform(frame, lambda: function(saved["url"], *args), not is_async(function), save, retry)
+            await self._turn(frame)
+            if self.is_done(frame.name) and not self.is_done(f"{frame.name}/{CALLBACK}"):
+                raise self._store.differs(f"step_differs: step {frame.name!r} was saved without a callback; use another name")
+            return str(self._value(frame.name, str))
 
     async def framework_step(
         self,

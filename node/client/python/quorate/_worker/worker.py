@@ -53,6 +53,7 @@ class WorkerOptions:
     declarations: Sequence[Mapping[str, Any]] = ()
     is_outage: Classifier | None = None
     middleware: tuple[Middleware, ...] = ()
+    public_url: str = ""
 
 
 class Worker:
@@ -204,6 +205,7 @@ class Worker:
         attempt.is_outage = self._options.is_outage
         attempt.middleware = self._options.middleware
         attempt.strict, attempt.version = self._options.strict, self._options.version
+        attempt.public_url = self._options.public_url
         attempt.code = self._options.code
         self._held[attempt] = asyncio.create_task(self._perform(attempt))
         return attempt, self._held[attempt]

@@ -7,6 +7,7 @@ import type { BulkOptions, BulkResult, BulkVerb, TaskFilter } from "./core/query
 import type { AppOptions, Context, DeclaredTask, DeclareOptions, EffectFunction, EffectInput, EffectOptions, Handle, Handler, RequestOptions, RunOptions, SharedProxy, TaskStatus, Unambiguous } from "./core/types.js";
 import { codeDigest, handlerSource } from "./introspection/source-text.js";
 import { sharedProxyOf } from "./proxy/fetch.js";
+import { checkedPublicUrl } from "./steps/callbacks.js";
 import { checkedMiddleware } from "./steps/middleware.js";
 import { step } from "./steps/steps.js";
 import type { Extensions } from "./tasks/attempt.js";
@@ -41,10 +42,11 @@ export class App {
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {
-    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware"]);
+    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware", "publicUrl"]);
     const { isOutage, middleware = [] } = options;
     if (isOutage !== undefined && typeof isOutage !== "function") throw new TypeError(`isOutage must be a function of the error, not ${typeName(isOutage)}`);
-    this.extensions = { isOutage, middleware: checkedMiddleware(middleware) };
+    const publicUrl = checkedPublicUrl(options.publicUrl || process.env.QUORATE_PUBLIC_URL || "");
+    this.extensions = { isOutage, middleware: checkedMiddleware(middleware), publicUrl };
     const patience = options.patience ?? (process.env.QUORATE_PATIENCE || "30s");
     const patienceMs = (patience !== "0" && milliseconds(patience)) || Infinity;
     this.cluster = new Cluster(resolve(options), patienceMs, options.discover ?? true, options.logger ?? console);

@@ -23,6 +23,7 @@ import { setImmediate } from "./core/real-timers.js";
 import type { Step } from "./core/step-types.js";
 import { Scope } from "./core/timers.js";
 import type { Duration, Task, TaskState } from "./core/types.js";
+import { callBack, publicUrl } from "./memory/callbacks.js";
 import { MemoryCluster, type MemoryTask, type Spec } from "./memory/cluster.js";
 import { checkRetry, chooseOnNewState, retry, type RetryChoice } from "./memory/retry.js";
 import { continueRollback } from "./memory/undo.js";
@@ -73,6 +74,9 @@ export interface TestRun<Out> {
   file(name: string): Uint8Array | undefined;
   /** Supplies more and continues, with the handlers of `app` if it is given. It updates and returns this run. */
   resume(options?: TestOptions & { app?: App }): Promise<TestRun<Out>>;
+  /** Like resume, but first posts the value to the URL of the callback with this step name, in the task or a descendant.
+   * It is delivered once that URL exists. A repeated value adds nothing. */
+  callback(name: string, value?: unknown, options?: TestOptions): Promise<TestRun<Out>>;
   /** Like resume, but first cancels the waiting task, so that its undo tasks run. */
   cancel(options?: TestOptions): Promise<TestRun<Out>>;
   /** Like resume, but first retries the task as `quorate task retry` does. It must have ended without completing.
@@ -94,6 +98,8 @@ class Runner<Out> {
   private readonly began = this.cluster.now;
   private readonly first: MemoryTask;
   private readonly answers = new Map<string, unknown>();
+  /** Those that the URL of their callback has not received yet. */
+  private calls: { name: string; value: unknown }[] = [];
   private readonly results = new Map<string, unknown>();
   /** The results that have had their warning. */
   private readonly warned = new Set<string>();
@@ -126,6 +132,13 @@ class Runner<Out> {
     return this.proceed(o);
   }
 
+  private async callback(name: string, value: unknown, o: TestOptions = {}): Promise<TestRun<Out>> {
+    requireKnown(o, optionNames);
+    if (this.root.finished && !this.root.keyed) throw new Error(`the task is ${this.root.state}, so it accepts no callback; pass within to stop before a timeout`);
+    this.calls.push({ name, value: toJSON(value ?? null) });
+    return this.proceed(o);
+  }
+
   private async cancel(o: TestOptions = {}): Promise<TestRun<Out>> {
     requireKnown(o, optionNames);
     if (!this.root.live) throw new Error(`the task is ${this.root.state}, so it cannot be cancelled; pass within to stop before a timeout`);
@@ -139,7 +152,7 @@ class Runner<Out> {
     if (!root.finished || root.state === "completed") throw new Error(`the task is ${root.state}, so it cannot be retried`);
     checkRetry(root, o);
     if (root.keyed) chooseOnNewState(root, o);
-    retry(root, o.fromStep);
+    retry(root, o.fromStep, o.force ?? false);
     root.keyed?.queued.push(root);
     return this.proceed(o);
   }
@@ -168,7 +181,7 @@ class Runner<Out> {
     const lastSeq = new Map<MemoryTask, number>();
     for (;;) {
       await this.idle();
-      if (this.answer() || cluster.tasks.some((each) => continueRollback(cluster, each))) continue;
+      if (this.answer() || this.deliverCalls() || cluster.tasks.some((each) => continueRollback(cluster, each))) continue;
       const ended = root.finished && cluster.keys.size === 0 && cluster.tasks.every((each) => each.state !== "rolling_back");
       const task = cluster.tasks.find((each) => this.isReady(each) && !each.keyed?.queued.includes(each) && this.performer(each));
       if (task) {
@@ -222,6 +235,13 @@ class Runner<Out> {
     return false;
   }
 
+  /** Returns whether a callback has received a call. */
+  private deliverCalls(): boolean {
+    const before = this.calls.length;
+    this.calls = this.calls.filter(({ name, value }) => !this.cluster.tasks.some((task) => task.live && callBack(task, name, value)));
+    return this.calls.length < before;
+  }
+
   private isReady({ id, state, readyAt, steps, outcome: { names = [], need = 1 } }: MemoryTask): boolean {
     if (this.cluster.locks.blocks(id)) return false;
     if (state === "suspended") return names.filter((name) => steps.get(name)?.state !== "open").length >= need;
@@ -259,7 +279,7 @@ class Runner<Out> {
     });
     const attempt = new Attempt(cluster, "test", lease, performance.now(), () => cluster.events.emit("attempt"), new Scope());
     attempt.code = String(this.deploys);
-    attempt.extensions = this.app["extensions"];
+    attempt.extensions = { ...this.app["extensions"], publicUrl };
     task.uncaught = [];
     task.holder = attempt;
     task.state = "running";
@@ -290,6 +310,7 @@ class Runner<Out> {
       effects: cluster.tasks.filter((task) => task.isEffect).map((task) => ({ capability: task.capability, input: task.spec.input, state: task.state })),
       file: (name) => root.files.get(name),
       resume: (options) => this.resume(options),
+      callback: (name, value, options) => this.callback(name, value, options),
       cancel: (options) => this.cancel(options),
       retry: (options) => this.retry(options),
       result() {

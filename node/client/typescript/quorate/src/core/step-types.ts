@@ -155,6 +155,11 @@ export interface Steps {
   signal<T = unknown>(name: string, options?: { timeout?: Duration } & Parsed<T>): Wait<T>;
   /** Waits for one signal, then takes more until `quiet` passes without one, or it has `max`. Returns their values. */
   signals<T = unknown>(name: string, options?: SignalsOptions & Parsed<T>): Promise<T[]>;
+  /** A step that passes a secret URL to the function, which gives it to another service. Returns the name of a signal.
+   * Each POST of a new body to the URL becomes that signal, so read it in a loop until the expected event arrives.
+   * The URL starts with the app's `publicUrl`, and works until the task ends or continues.
+   * An interrupted function runs again with the same URL. It may call an effect, and its result is discarded. */
+  callback(name: string, run: (url: string) => unknown, options?: StepOptions & Identified): Promise<string>;
   /** Saves values for a handle's `get` and `wait`. It is a step, so a replay does not bring back an older value. */
   publish(values: Readonly<Record<string, unknown>>): Promise<void>;
   /** Waits for a person's answer. */

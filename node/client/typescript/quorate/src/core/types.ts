@@ -38,6 +38,8 @@ export interface AppOptions {
   isOutage?: (error: unknown) => boolean | undefined;
   /** Hooks around each run of a handler and each try of a step's function. The first is outermost. */
   middleware?: readonly Middleware[];
+  /** Where other services reach the nodes, for the URLs of `t.callback`. Default: QUORATE_PUBLIC_URL. */
+  publicUrl?: string;
 }
 
 export interface RunOptions {

@@ -11,6 +11,7 @@ import type { StepPage } from "../steps/journal.js";
 import type { Attempt, Lease } from "../tasks/attempt.js";
 import type { Settlement } from "../tasks/outcome.js";
 import { type CallOptions, Cluster, type Node } from "../transport/cluster.js";
+import { createCallback, discardCallbackSignals } from "./callbacks.js";
 import { findRepeat } from "./guard.js";
 import { MemoryKey, routeKeyed } from "./keys.js";
 import { MemoryLocks, type TaskLockRequest } from "./locks.js";
@@ -304,6 +305,7 @@ export class MemoryCluster extends Cluster {
         return task.page(after);
       case "POST steps": return this.save(task, body);
       case "POST signals": return task.signal(body.name, body.value);
+      case "POST callbacks": return createCallback(body.name);
       case "POST logs": return { next: body.offset + Buffer.byteLength(body.text) };
       case "PUT files": return this.store(task, decodeURIComponent(file), o.raw as Buffer, o.contentType);
       case "POST checkpoint":
@@ -510,6 +512,7 @@ export class MemoryCluster extends Cluster {
   private restart(task: MemoryTask, s: Settlement): void {
     this.locks.releaseAll(task.id);
     task.withdraw(s.withdrawn);
+    discardCallbackSignals(task);
     task.keyed?.continueWith(task, s.input);
     this.cancelChildren(task);
     for (const child of this.tasks) if (child.owner?.task === task) child.owner = undefined;

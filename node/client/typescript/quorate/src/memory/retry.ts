@@ -3,6 +3,7 @@
 import { QuorateError } from "../core/errors.js";
 import type { Step } from "../core/step-types.js";
 import { isBackoff, isPublish } from "../steps/history.js";
+import { renewCallbacks } from "./callbacks.js";
 import type { MemoryTask } from "./cluster.js";
 import { guard, isSend, repeatError } from "./guard.js";
 
@@ -127,7 +128,7 @@ export function checkRetry(task: MemoryTask, choice: RetryChoice): void {
 }
 
 /** Makes a finished task ready. It runs again from its failure, its first undone step or the given step, whichever is first. */
-export function retry(task: MemoryTask, fromStep?: string): void {
+export function retry(task: MemoryTask, fromStep?: string, force = true): void {
   const { failures, later, published } = plan(task);
   const all = task.ordered;
   const undone = all.filter((step) => step.undone);
@@ -135,7 +136,9 @@ export function retry(task: MemoryTask, fromStep?: string): void {
   const rewound = starts.length > 0 ? all.slice(all.findIndex((step) => starts.includes(step))) : [];
   const cancelled = all.filter((step) => task.childOf(step)?.released);
   const handled = task.uncaught.length === 0 && later.length > 0 && !task.isEffect;
-  const dropped = [...new Set([...(handled ? [] : [...failures, ...later, ...published]), ...undone, ...rewound, ...cancelled])];
+  const repeated = new Set([...(handled ? [] : [...failures, ...later, ...published]), ...undone, ...rewound, ...cancelled]);
+  renewCallbacks(task, repeated, !fromStep, force);
+  const dropped = [...repeated];
   for (const step of dropped) {
     const child = task.childOf(step);
     if (child?.finished) child.resumes = child.state !== "completed" || step.undone === true;

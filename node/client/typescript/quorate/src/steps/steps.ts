@@ -84,7 +84,7 @@ export function argument<T>(frame: Frame, step: string, read: () => T): T {
   }
 }
 
-function requireFunction(run: unknown): void {
+export function requireFunction(run: unknown): void {
   if (typeof run !== "function") throw new TypeError(`pass a function, such as () => work(), not a value of type ${typeName(run)}`);
 }
 
@@ -98,7 +98,7 @@ export function requireCount(option: string, value: number, least: number): numb
   return value;
 }
 
-function triesOf(frame: Frame, o: StepOptions & Parsed<unknown>, ...more: string[]): Tries {
+export function triesOf(frame: Frame, o: StepOptions & Parsed<unknown>, ...more: string[]): Tries {
   requireKnown(o, [...stepOptionNames, ...more]);
   requireValidator(o.parse);
   const retries = o.retries ?? (frame.attempt.isEffect ? 0 : defaultRetries); // a second try could repeat the effect
@@ -111,7 +111,7 @@ function triesOf(frame: Frame, o: StepOptions & Parsed<unknown>, ...more: string
 }
 
 /** Returns the finished step, which it computes and saves unless it is kept. */
-async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
+export async function perform<T>(frame: Frame, name: string, tries: Tries, work: Work<T>): Promise<Step> {
   const { journal } = frame;
   const restore = adapterHooks.beforeSkip && work.code && journal.get(name) && adapterHooks.beforeSkip(frame, name, work.code);
   if (journal.barrier && !journal.get(name)) await journal.barrier;
@@ -260,7 +260,7 @@ function compute(frame: Frame, name: string, tries: Tries, run: () => unknown, c
 }
 
 /** A closure has no arguments to compare, so only its identity tells the uses of one name apart. */
-function claimValue(frame: Frame, name: string, identity: unknown): string {
+export function claimValue(frame: Frame, name: string, identity: unknown): string {
   if (identity === undefined && frame.attempt.cluster.strict && frame.names.isRepeated(frame.prefix + name)) {
     throw frame.journal.fail(`the step name "${frame.prefix}${name}" is repeated without an identity, so a replay could swap the values; ` +
       "pass { identity: VALUE } with the data that the function uses, or { identity: null } to match by position");

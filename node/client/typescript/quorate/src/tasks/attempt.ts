@@ -59,8 +59,8 @@ export interface Lease {
   deadline?: string;
 }
 
-/** The app's functions that take part in every attempt. */
-export type Extensions = Pick<AppOptions, "isOutage" | "middleware">;
+/** The app's functions and settings that take part in every attempt. */
+export type Extensions = Pick<AppOptions, "isOutage" | "middleware" | "publicUrl">;
 
 export class Attempt {
   /** Of the run and of its handler; see worker/revision.ts. */

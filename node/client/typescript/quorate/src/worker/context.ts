@@ -9,6 +9,7 @@ import { Scope } from "../core/timers.js";
 import type { Context, Duration, HandoffOptions, Reservation, Resource } from "../core/types.js";
 import { proxyOf } from "../proxy/fetch.js";
 import { throwIfSuspended } from "../proxy/tool-waits.js";
+import { callback } from "../steps/callbacks.js";
 import { Checkpoints } from "../steps/checkpoints.js";
 import type { Frame } from "../steps/frame.js";
 import { Locks } from "../steps/locks.js";
@@ -67,6 +68,7 @@ export function contextOf(root: Frame): Context {
     sleep: (name, time) => sleep(frameOf(root), name, time),
     signal: (name, options) => waitForSignal(frameOf(root), name, options),
     signals: (name, options) => signals(frameOf(root), name, options),
+    callback: (name, run, options) => callback(frameOf(root), name, run, options),
     publish: (values) => publish(frameOf(root), values),
     ask: (name, text, options) => ask(frameOf(root), name, text, options),
     first: ((name, waits) => first(frameOf(root), name, waits)) as Steps["first"],
