@@ -97,7 +97,9 @@ func TestCallbacksThroughKills(t *testing.T) {
 	p.spareWorkers()
 	workerKills += p.restartWorkers(programs, env)
 	for job := range runs {
-		got := decode[[]providerEvent](t, p.result(t, p.taskOf(job)).Result)
+		task := p.result(t, p.taskOf(job))
+		equal(t, fmt.Sprint("unread signals of job ", job), task.UnreadSignals, 0)
+		got := decode[[]providerEvent](t, task.Result)
 		if !slices.Equal(got, eventsOf(job)) {
 			t.Errorf("job %d has received %v, want %v", job, got, eventsOf(job))
 		}
