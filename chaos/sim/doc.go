@@ -30,6 +30,7 @@
 //   - All shards together never exceed a concurrency or rate limit, and no slot outlives its task.
 //   - While shards are added, a key has one task, and no child is lost; see growth.go.
 //   - The end of a verification period releases the new effects, and no restored one; see growth_verification.go.
+//   - A callback's URL serves one job, and only its own calls reach the handler, once each; see callbacks.go.
 //   - A message is kept until it is read or expires, and is not delivered after that.
 //   - A step, signal or file keeps its first value.
 //   - After a checkpoint, a snapshot or a restart, a task has its input, result, affinity and steps.

@@ -31,6 +31,7 @@ const (
 	ruleVerificationPeriod = "verification-period"
 	ruleMessages           = "messages"
 	ruleSteps              = "steps"
+	ruleCallbacks          = "callbacks"
 	ruleContent            = "content"
 	ruleReopens            = "reopens"
 	ruleConverges          = "converges"
@@ -43,7 +44,7 @@ func newTally() *tally.Tally {
 	return tally.New("sim", ruleElectionSafety, ruleOneVote, ruleLogMatching, ruleLeaderCompleteness, ruleOneChange, ruleSameOrder,
 		ruleDigests, ruleVoteSynced, ruleEntriesSynced, ruleDurableOnMajority, ruleRejected, ruleLinearizableRead, ruleHandoff,
 		ruleReservation, ruleFleetLeader, ruleConcurrencyLimit, ruleRateLimit, ruleSlotsFreed, ruleUniqueKey, ruleMessages, ruleSteps,
-		ruleContent, ruleReopens, ruleConverges, ruleVerificationPeriod)
+		ruleContent, ruleReopens, ruleConverges, ruleVerificationPeriod, ruleCallbacks)
 }
 
 // printChecks prints how often each rule was checked, and returns the rules that never were.

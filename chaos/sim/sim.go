@@ -216,6 +216,9 @@ func runCounted(cfg Config, checks *tally.Tally) (stats Stats, err error) {
 	if growthOnly || cfg.Plant == PlantNone && cfg.Seed%12 == 1 {
 		s.runGrowth()
 	}
+	if cfg.Plant == PlantNone && cfg.Seed%12 == 5 {
+		s.runCallbacks()
+	}
 	return stats, nil
 }
 

@@ -169,3 +169,15 @@ func TestGrowth(t *testing.T) {
 		newSim(Config{Seed: seed}).runGrowth()
 	}
 }
+
+// TestCallbacks runs only the callback model.
+func TestCallbacks(t *testing.T) {
+	defer func() {
+		if p := recover(); p != nil {
+			t.Fatal(p)
+		}
+	}()
+	for seed := range uint64(20) {
+		newSim(Config{Seed: seed}).runCallbacks()
+	}
+}

@@ -7,6 +7,8 @@
 //
 // docs/reference/step-api.md has the HTTP protocol, and docs/reference/step-rules.md the rules of a replay.
 //
+// callback.go has the invariants of callback URLs, and ledger/task/step_callback.go those of their retries.
+//
 // # Matching effects
 //
 // A call takes over an identical effect that the run has not reached.
