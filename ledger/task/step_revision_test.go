@@ -48,6 +48,11 @@ func TestOnlyARunThatHasNotBegunTakesARevision(t *testing.T) {
 			w.sendSignal(id, "a")
 			w.save(id, NewStep{Name: "go#1", Kind: StepSignal})
 		}, 0},
+		"continuation under code without a revision": {func(w revisionWorld, id shard.TaskID) {
+			w.offer(id, 1, 1)
+			w.do(id, &Continue{Claim: w.claim(id), Input: []byte("1")})
+			w.save(id, stepValueNamed("a"))
+		}, 0},
 		"continuation with a signal and values": {func(w revisionWorld, id shard.TaskID) {
 			w.offer(id, 1, 1)
 			w.save(id, published)
