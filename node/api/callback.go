@@ -8,9 +8,10 @@ import (
 
 // Limits of a callback.
 const (
-	MaxCallbackNameBytes = MaxStepNameBytes - len("@") - 2*callbackDigestBytes // the full name of its function's step
-	MaxCallbackBytes     = MaxStepValueBytes                                   // the body of one call, and its value as JSON
-	MaxUnreadCallbacks   = 32                                                  // calls of one URL that the handler has not read
+	// MaxCallbackNameBytes limits the full name of a callback's step. A wait for its signal is a step named NAME@DIGEST#NUMBER.
+	MaxCallbackNameBytes = MaxStepNameBytes - len("@") - 2*callbackDigestBytes - len("#9999999")
+	MaxCallbackBytes     = MaxStepValueBytes // the body of one call, and its value as JSON
+	MaxUnreadCallbacks   = 32                // calls of one URL that the handler has not read
 )
 
 const (
