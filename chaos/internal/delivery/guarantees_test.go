@@ -39,6 +39,10 @@ var rulesBySentence = map[string]string{
 	"The submit, approvals, the lease (before the agent may start) and the completion.": "delivery/durable_submit delivery/durable_approval delivery/durable_lease delivery/durable_completion",
 	"How an attempt ends lists what each level does after each kind of failure.":        noPromise,
 
+	`Neither best_effort nor zero retries means "at most once".`:                                              noPromise,
+	"If a node fails just after it has granted a lease, the task can start again and still show one attempt.": noPromise,
+	"Use exactly_once for work that must not repeat.":                                                         "promise/once",
+
 	"A key deduplicates until its retention ends, by default 24 hours after its task and session finish.": "delivery/key retention/ordinary_key retention/effect_key",
 	"If a request times out or its result is unknown, repeat it with the same key.":                       "delivery/key",
 	"Reusing a key for a different request fails with idempotency_key_reused.":                            "delivery/key_reused",
