@@ -58,15 +58,3 @@ func CallbackSignal(name, ticket string) string {
 	digest := sha256.Sum256([]byte(ticket))
 	return strings.ReplaceAll(name, "/", ".") + "@" + hex.EncodeToString(digest[:callbackDigestBytes])
 }
-
-// CallbackName returns the name of the callback that a signal step belongs to, or "". It is meant for display, and has
-// the dots of [CallbackSignal].
-func (s *Step) CallbackName() string {
-	at := strings.LastIndexByte(s.Name, '@')
-	digest, _, _ := strings.Cut(s.Name[at+1:], "#")
-	isDigest := len(digest) == 2*callbackDigestBytes && strings.Trim(digest, "0123456789abcdef") == ""
-	if s.Kind != StepSignal || at < 0 || !isDigest {
-		return ""
-	}
-	return s.Name[:at]
-}

@@ -451,9 +451,13 @@ func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID)
 	if err != nil {
 		return err
 	}
+	callbacks, err := n.steps.AwaitedCallbacks(ctx, id, list)
+	if err != nil {
+		return err
+	}
 	switch {
 	case len(list) == 1:
-		w.Summary = "is suspended and waits for " + describeAwaited(&list[0])
+		w.Summary = "is suspended and waits for " + describeAwaited(&list[0], callbacks.Of(&list[0]))
 	case need >= len(list):
 		w.Summary = fmt.Sprintf("is suspended and waits for %d steps", need)
 	default:
@@ -462,7 +466,7 @@ func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID)
 	for i := range list[:min(len(list), maxAwaitedShown)] {
 		s := &list[i]
 		if len(list) > 1 {
-			w.Details = append(w.Details, describeAwaited(s))
+			w.Details = append(w.Details, describeAwaited(s, callbacks.Of(s)))
 		}
 		switch {
 		case s.Kind == api.StepQuestion:
@@ -477,13 +481,14 @@ func (n *Health) whySuspended(ctx context.Context, w *api.Why, id ledger.TaskID)
 	return nil
 }
 
-func describeAwaited(s *api.Step) string {
+// describeAwaited describes an open step. callback is empty unless the step waits for that callback.
+func describeAwaited(s *api.Step, callback string) string {
 	if s.Kind == api.StepSleep && s.Error != "" && s.DueAt != nil {
 		return describeBackoff(s)
 	}
 	text := fmt.Sprintf("%s %q", s.Kind, s.Name)
-	if name := s.CallbackName(); name != "" {
-		text = fmt.Sprintf("a call of callback %q", name)
+	if callback != "" {
+		text = fmt.Sprintf("a call of callback %q", callback)
 	}
 	if s.TaskID != "" {
 		text += ", task " + s.TaskID

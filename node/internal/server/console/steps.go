@@ -99,7 +99,7 @@ func (v *visit) stepsOf(t *api.Task) *stepList {
 	for _, tab := range [][2]string{{"all", ""}, {"open", api.StepOpen}, {"failed", api.StepFailed}, {"done", api.StepDone}} {
 		l.Tabs = append(l.Tabs, choice{Name: tab[0], Link: here(tab[1], 0), Count: counts[tab[1]], Here: tab[1] == l.Show})
 	}
-	rows := rowsOf(t, matches, l.Find == "" && (l.Show == "" || len(matches) > rowsShown), l.Show, v.now)
+	rows := rowsOf(t, matches, steps.CallbackNamesOf(all), l.Find == "" && (l.Show == "" || len(matches) > rowsShown), l.Show, v.now)
 	from, _ := strconv.Atoi(q.Get("from"))
 	from = min(max(from, 0), max(len(rows)-1, 0))
 	l.Matches, l.From, l.To = len(rows), from+1, min(from+rowsShown, len(rows))
@@ -176,7 +176,7 @@ var numbered = regexp.MustCompile(`[/~#]\d+$`)
 
 // rowsOf returns the rows of some steps, in the order in which they began. If fold is true, each long series of
 // numbered steps becomes one row, which links to those of its steps that are in the state show.
-func rowsOf(t *api.Task, list []*api.Step, fold bool, show string, now time.Time) (rows []stepRow) {
+func rowsOf(t *api.Task, list []*api.Step, callbacks steps.CallbackNames, fold bool, show string, now time.Time) (rows []stepRow) {
 	slices.SortStableFunc(list, func(a, b *api.Step) int { // the numbers of a map's items are in order if shorter ones come first
 		return cmp.Or(a.OpenedAt.Compare(b.OpenedAt), len(a.Name)-len(b.Name), strings.Compare(a.Name, b.Name))
 	})
@@ -193,7 +193,7 @@ func rowsOf(t *api.Task, list []*api.Step, fold bool, show string, now time.Time
 	for i, s := range list {
 		switch members := series[prefixes[i]]; {
 		case len(members) < seriesFrom:
-			rows = append(rows, rowOf(t, s, now))
+			rows = append(rows, rowOf(t, s, callbacks, now))
 		case members[0] == s:
 			r := seriesRow(members, now)
 			r.Name, r.Link = prefixes[i]+"…", link("tasks/"+t.TaskID, "find", prefixes[i], "show", show)
@@ -207,7 +207,7 @@ func rowsOf(t *api.Task, list []*api.Step, fold bool, show string, now time.Time
 var waits = map[string][2]string{api.StepChild: {"open", "held"}, api.StepSleep: {"sleeping", "back"}, api.StepSignal: {"waiting", "back"},
 	api.StepQuestion: {"to answer", "ask"}, api.StepFile: {"uploading", "run"}}
 
-func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
+func rowOf(t *api.Task, s *api.Step, callbacks steps.CallbackNames, now time.Time) stepRow {
 	r := stepRow{Name: s.Name, Link: link("tasks/" + t.TaskID + "/steps/" + strconv.FormatUint(s.Seq, 10)), Word: "done", Stroke: "run",
 		Awaited: s.Awaited, Tries: s.Tries, from: s.OpenedAt, to: s.At, open: s.State == api.StepOpen, step: s}
 	if s.Undone && s.Kind != api.StepUndo {
@@ -226,7 +226,7 @@ func rowOf(t *api.Task, s *api.Step, now time.Time) stepRow {
 		r.Word, r.Stroke, r.Says = "failed", "bad", cmp.Or(api.ErrorCause(s.Error), strings.ReplaceAll(s.ErrorCode, "_", " "))
 	case r.open:
 		r.Word, r.Stroke, r.to, r.Says = waits[s.Kind][0], waits[s.Kind][1], now, s.Kind
-		if name := s.CallbackName(); name != "" {
+		if name := callbacks.Of(s); name != "" {
 			r.Says = "callback " + name
 		}
 		if s.Question != nil {

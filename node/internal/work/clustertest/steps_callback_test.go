@@ -129,7 +129,7 @@ func TestCallbackWithWrongTicket(t *testing.T) {
 			"malformed":       cb.URL[:len(cb.URL)-30],
 			"not saved":       must(h.newTicket("encode"))(t).Saved("").URL,
 			"no step":         must(h.newTicket("other"))(t).Saved("").URL,
-			"another secret":  withTicketBytes(t, cb, func(b []byte) []byte { b[20] ^= 1; return b }),
+			"another secret":  withTicketBytes(t, cb, func(b []byte) []byte { b[40] ^= 1; return b }),
 			"a fork":          withTaskID(t, cb, must(ledger.ParseTaskID(fork.TaskID))(t)),
 			"no task":         withTaskID(t, cb, ledger.NewTaskID(id.Shard(), 1, 1)),
 			"no shard":        withTaskID(t, cb, ledger.NewTaskID(9, 1, 1)),
@@ -280,6 +280,28 @@ func TestCallbackKeepsItsSecret(t *testing.T) {
 	})
 }
 
+func TestCallbackLookalikesStayAsTheyAre(t *testing.T) {
+	onSecureShards(t, func(t *testing.T, c *nodetest.Cluster) {
+		h, n := start(c), c.Nodes[0]
+		cb := h.openCallback("videos/0/encode")
+		signal := api.StepRequest{Name: "deploy@0123456789abcdef#1", Signal: true}
+		batchID := api.CallbackTicketPrefix + strings.Repeat("0123456789abcdef", 8)
+		h.save(value("batch", `"`+batchID+`"`), value("echo", `"`+batchID+"-"+cb.Ticket+`"`), signal, waitFor(cb, 1))
+		h.suspend(1, signal.Name, waitFor(cb, 1).Name)
+		for _, path := range []string{"/v1/tasks/" + h.TaskID + "/why", "/ui/tasks/" + h.TaskID} {
+			_, body := n.Fetch("GET", path, c.AdminToken, "")
+			body = strings.ReplaceAll(body, `\"`, "")
+			expect(t, path+" names the callback", strings.Contains(body, "callback videos/0/encode"), true)
+			expect(t, path+" calls the signal a callback", strings.Contains(body, "callback deploy"), false)
+		}
+		h.cancel()
+		_, stream := n.Fetch("GET", "/v1/tasks/"+h.TaskID+"/stream?ticket="+must(c.Admin.Ticket(t.Context(), h.TaskID, api.TicketRequest{}))(t).Ticket, "", "")
+		for _, want := range []string{`"` + batchID + `"`, `"` + batchID + `-[redacted]"`} {
+			expect(t, "the stream has "+want, strings.Contains(stream, want), true)
+		}
+	})
+}
+
 // everyLevel is a log handler that also receives debug records.
 type everyLevel struct{ slog.Handler }
 
@@ -308,7 +330,7 @@ func TestCallbackFloodSlowsOnlyItsSender(t *testing.T) {
 		const senders, seconds, wrongPerSecond = 32, 2, 320
 		h, n := start(c), c.Nodes[0]
 		cb := h.openCallback("encode")
-		wrong := withTicketBytes(t, cb, func(b []byte) []byte { b[20] ^= 1; return b })
+		wrong := withTicketBytes(t, cb, func(b []byte) []byte { b[40] ^= 1; return b })
 		flooder, end := c.NewHost().HTTP(), time.Now().Add(seconds*time.Second)
 		post := func(from *http.Client, url string) (status int, took time.Duration) {
 			began := time.Now()

@@ -22,6 +22,10 @@ func FuzzCallbackTicket(f *testing.F) {
 			t.Errorf("%q is parsed as %+v, which names no valid step", text, got)
 		}
 		want := newCallbackTicket(id, text)
+		quoted := text + " " + want.text + " " + want.text[:len(want.text)-10]
+		if got := string(RedactCallbackTickets([]byte(quoted))); !strings.HasSuffix(got, " [redacted] [redacted]") {
+			t.Errorf("%q is redacted as %q, want neither the whole nor the truncated ticket", quoted, got)
+		}
 		valid := checkName(text, api.MaxCallbackNameBytes) == nil
 		if got, ok := parseCallbackTicket(want.text); ok != valid || ok && got != want {
 			t.Errorf("the ticket of step %q is parsed as %+v, %v; want %+v, %v", text, got, ok, want, valid)
