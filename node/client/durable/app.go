@@ -74,9 +74,10 @@ func New(cfg Config) (app *App, err error) {
 		return nil, fmt.Errorf("durable: %w", err)
 	}
 	app = &App{client: cfg.Client, fleet: cfg.Fleet, outageWait: cfg.OutageWait, reporter: newReporter(cmp.Or(cfg.Logger, slog.Default()))}
-	if app.publicURL, err = resolvePublicURL(cfg.PublicURL); err != nil {
-		return nil, fmt.Errorf("durable: %w", err)
+	if cfg.PublicURL != "" && !publicURLPattern.MatchString(cfg.PublicURL) {
+		return nil, fmt.Errorf("durable: PublicURL is %q; use %s", cfg.PublicURL, publicURLRemedy)
 	}
+	app.publicURL = cmp.Or(cfg.PublicURL, os.Getenv(publicURLVariable))
 	app.isOutage = cfg.IsOutage
 	app.middleware = slices.Clone(cfg.Middleware)
 	app.strict = cfg.Strict || strictByDefault()

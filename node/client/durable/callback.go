@@ -4,7 +4,6 @@ package durable
 // same one. The whole URL is saved, because an effect's input must not change with a worker's public URL.
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -15,8 +14,9 @@ import (
 )
 
 const (
-	publicURLRemedy = "the address at which other services reach the nodes, such as https://hooks.example.com"
-	testPublicURL   = "https://quorate.invalid" // so that a provider that the test has not mocked reaches no cluster
+	publicURLVariable = "QUORATE_PUBLIC_URL"
+	publicURLRemedy   = "the address at which other services reach the nodes, such as https://hooks.example.com, without a query or a password"
+	testPublicURL     = "https://quorate.invalid" // so that a provider that the test has not mocked reaches no cluster
 )
 
 var publicURLPattern = regexp.MustCompile(`^https?://[^\s/?#@:][^\s/?#@]*(/[^\s?#]*)?$`)
@@ -72,12 +72,9 @@ func savedCallback(ctx context.Context, step string) (saved api.SavedCallback, e
 
 func (s *scope) createCallback(ctx context.Context, step string) error {
 	r := s.run
-	base, err := r.publicURL()
-	if err != nil {
-		return r.fail(err)
-	}
-	if base == "" {
-		return r.fail(fmt.Errorf("callback %q needs a URL; set Config.PublicURL or QUORATE_PUBLIC_URL to %s", step, publicURLRemedy))
+	base := r.publicURL()
+	if !publicURLPattern.MatchString(base) {
+		return r.fail(fmt.Errorf("callback %q needs a valid URL; set Config.PublicURL or QUORATE_PUBLIC_URL to %s", step, publicURLRemedy))
 	}
 	creator, supported := r.store.(callbackCreator)
 	if !supported {
@@ -99,21 +96,13 @@ func (s *scope) createCallback(ctx context.Context, step string) error {
 	return s.open(nil, api.StepRequest{Name: s.name, Value: value})
 }
 
-func (r *run) publicURL() (string, error) {
+// publicURL may return an invalid URL, because the variable must not stop a program that has no callback.
+func (r *run) publicURL() string {
 	switch {
 	case r.attempt == nil: // under client.Work
-		return resolvePublicURL("")
+		return os.Getenv(publicURLVariable)
 	case r.attempt.inTest():
-		return testPublicURL, nil
+		return testPublicURL
 	}
-	return r.attempt.app.publicURL, nil
-}
-
-// resolvePublicURL returns the configured or the environment's URL without a final slash, or "" if there is none.
-func resolvePublicURL(configured string) (string, error) {
-	url := cmp.Or(configured, os.Getenv("QUORATE_PUBLIC_URL"))
-	if url != "" && !publicURLPattern.MatchString(url) {
-		return "", fmt.Errorf("PublicURL (QUORATE_PUBLIC_URL) is %q; use %s, without a query or a password", url, publicURLRemedy)
-	}
-	return strings.TrimRight(url, "/"), nil
+	return r.attempt.app.publicURL
 }

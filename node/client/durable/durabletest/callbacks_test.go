@@ -109,8 +109,15 @@ func TestRetryKeepsTheURLOfAStandingEffect(t *testing.T) {
 
 func TestInvalidPublicURL(t *testing.T) {
 	for _, url := range []string{"hooks.example.com", "ftp://a", "https://", "https://a?b=c", "https://a/#b", "https://u:p@a", "https://a b"} {
-		if _, err := durable.New(durable.Config{PublicURL: url}); err == nil || !strings.Contains(err.Error(), "QUORATE_PUBLIC_URL") {
+		if _, err := durable.New(durable.Config{PublicURL: url}); err == nil || !strings.Contains(err.Error(), "PublicURL") {
 			t.Errorf("New with %q has returned %v, want an error that names the setting", url, err)
 		}
+	}
+}
+
+func TestAppWithoutCallbacksIgnoresTheVariable(t *testing.T) {
+	t.Setenv("QUORATE_PUBLIC_URL", "quorate.example.com")
+	if _, err := durable.New(durable.Config{}); err != nil {
+		t.Errorf("New has returned %v, want no error", err)
 	}
 }

@@ -152,7 +152,7 @@ func interruptedCallback(f *fixture, worker *process) {
 	w.completes(`["` + w.events("encode") + `","` + w.events("pay") + `"]`)
 }
 
-// A worker without a public URL runs no function, and names the setting.
+// A worker without a valid public URL runs no function, and names the setting.
 func callbackWithoutPublicURL(f *fixture) {
 	f.flow(callback("encode")).fails(1, "QUORATE_PUBLIC_URL")
 }

@@ -28,8 +28,9 @@ var scenarios = map[string]func(*fixture){
 	"revisions":               revisions,
 	"revisions in the runner": revisionsInTheRunner,
 
-	"callbacks":              callbacks,
-	"callback without a URL": inTurn(nil, callbackWithoutPublicURL),
+	"callbacks":                    callbacks,
+	"callback without a URL":       inTurn(nil, callbackWithoutPublicURL),
+	"callback with an invalid URL": inTurn([]string{"QUORATE_PUBLIC_URL=quorate.example.com"}, callbackWithoutPublicURL),
 
 	"lost lease beside an action": lostLeaseBesideAnAction,
 

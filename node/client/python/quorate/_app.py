@@ -113,7 +113,7 @@ class App:
             raise TypeError(f"middleware is {middleware!r}; use a list of instances of quorate.Middleware")
         self._is_outage = is_outage
         self._middleware = tuple(middleware)
-        self._public_url = checked_public_url(public_url or os.environ.get("QUORATE_PUBLIC_URL", ""))
+        self._public_url = checked_public_url(public_url) if public_url else os.environ.get("QUORATE_PUBLIC_URL", "")
         if patience is None:
             text = os.environ.get("QUORATE_PATIENCE") or "30s"
             patience = 0 if text == "0" else text

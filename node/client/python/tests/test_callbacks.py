@@ -100,6 +100,9 @@ class PublicURL(unittest.TestCase):
         for url in "hooks.example.com", "ftp://a", "https://", "https://a?b=c", "https://a/#b", "https://u:p@a", "https://a b":
             with self.subTest(url):
                 self.assertRaisesRegex(ValueError, "such as https://", quorate.App, public_url=url)
-                with mock.patch.dict(os.environ, QUORATE_PUBLIC_URL=url):
-                    self.assertRaisesRegex(ValueError, "QUORATE_PUBLIC_URL", quorate.App)
         quorate.App(public_url="http://[::1]:8080/hooks/")
+
+    def test_an_app_without_callbacks_ignores_the_variable(self) -> None:
+        with mock.patch.dict(os.environ, QUORATE_PUBLIC_URL="quorate.example.com"):
+            app = quorate.App()
+        self.assertEqual(testing.run(app, app.task("add:one")(lambda t, n: n + 1), 1).result(), 2)

@@ -16,14 +16,14 @@ from .operations import Operations
 from .store import StepStore
 
 _PUBLIC_URL = re.compile(r"https?://[^\s/?#@:][^\s/?#@]*(/[^\s?#]*)?")
-_REMEDY = "the address at which other services reach the nodes, such as https://hooks.example.com"
+_REMEDY = "the address at which other services reach the nodes, such as https://hooks.example.com, without a query or a password"
 
 
 def checked_public_url(url: object) -> str:
-    """Returns the URL without a final slash, or "" if it is unset."""
-    if not (isinstance(url, str) and (url == "" or _PUBLIC_URL.fullmatch(url))):
-        raise ValueError(f"public_url (QUORATE_PUBLIC_URL) is {url!r}; use {_REMEDY}, without a query or a password")
-    return url.rstrip("/")
+    """Checks the app's option. Only a callback checks the variable, which must not stop a program that has none."""
+    if not (isinstance(url, str) and _PUBLIC_URL.fullmatch(url)):
+        raise ValueError(f"public_url is {url!r}; use {_REMEDY}")
+    return url
 
 
 async def saved_callback(attempt: Attempt, store: StepStore, operations: Operations, step: Frame) -> Json:
@@ -36,8 +36,8 @@ async def saved_callback(attempt: Attempt, store: StepStore, operations: Operati
 
 
 async def _create(attempt: Attempt, store: StepStore, operations: Operations, step: str) -> Json:
-    if not attempt.public_url:
-        raise store.fatal(f"callback {step!r} needs a URL; set the app's public_url or QUORATE_PUBLIC_URL to {_REMEDY}")
+    if not _PUBLIC_URL.fullmatch(attempt.public_url):
+        raise store.fatal(f"callback {step!r} needs a valid URL; set the app's public_url or QUORATE_PUBLIC_URL to {_REMEDY}")
     body = {**attempt.claim, "name": step}
     try:
         request = attempt.cluster.call("POST", f"/v1/tasks/{attempt.id}/callbacks", body, patience=math.inf)
@@ -47,5 +47,5 @@ async def _create(attempt: Attempt, store: StepStore, operations: Operations, st
             attempt.stop(f"the lease was lost: {error}")
             operations.check()
         raise store.fatal(f"callback {step!r} was rejected: {error}") from error
-    url = f"{attempt.public_url}/v1/callback?ticket={created['ticket']}"
+    url = f"{attempt.public_url.rstrip('/')}/v1/callback?ticket={created['ticket']}"
     return {"ticket": created["ticket"], "url": url, "signal": created["signal"], "!private": ["ticket", "url"]}

@@ -45,7 +45,7 @@ export class App {
     requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware", "publicUrl"]);
     const { isOutage, middleware = [] } = options;
     if (isOutage !== undefined && typeof isOutage !== "function") throw new TypeError(`isOutage must be a function of the error, not ${typeName(isOutage)}`);
-    const publicUrl = checkedPublicUrl(options.publicUrl || process.env.QUORATE_PUBLIC_URL || "");
+    const publicUrl = options.publicUrl ? checkedPublicUrl(options.publicUrl) : process.env.QUORATE_PUBLIC_URL;
     this.extensions = { isOutage, middleware: checkedMiddleware(middleware), publicUrl };
     const patience = options.patience ?? (process.env.QUORATE_PATIENCE || "30s");
     const patienceMs = (patience !== "0" && milliseconds(patience)) || Infinity;
@@ -57,8 +57,8 @@ export class App {
 
   /** Declares the handler of "action:target". It may run more than once for a task. */
   task<In = void, Out = unknown>(capability: string, handler: Handler<In, Out>, options: DeclareOptions<NotInferred<In>> = {}): DeclaredTask<In, Out> {
-    const { revision = 0, ...defaults } = options;
-    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, defaults, {}, step);
+    const { revision = 0 } = options;
+    const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}, step);
     const outageWaitMs = options.outageWait === undefined ? this.outageWaitMs || undefined : milliseconds(options.outageWait);
     return this.add(task, [[capability, taskPerformer(handler, options.parse, outageWaitMs, checkedRevision(revision))]], handler);
   }
@@ -87,6 +87,7 @@ export class App {
   /** Declares a capability whose handler runs in another program. */
   remote<In = unknown, Out = unknown>(capability: string, options: DeclareOptions<In> = {}): DeclaredTask<In, Out> {
     if (options.outageWait !== undefined) throw new TypeError(`the handler of ${capability} runs elsewhere; set outageWait there, or pass it to t.call`);
+    if (options.revision !== undefined) throw new TypeError(`the handler of ${capability} runs elsewhere; set its revision there`);
     const task = new Declaration<In, Out>(this.cluster, this.fleet, capability, options, {}, step);
     return options.cron === undefined ? task as DeclaredTask<In, Out> : this.add(task, []);
   }

@@ -93,7 +93,15 @@ test("a plain step is not taken for a callback", async () => {
 
 test("an invalid public URL is rejected", () => {
   for (const publicUrl of ["hooks.example.com", "ftp://a", "https://", "https://a?b=c", "https://a/#b", "https://u:p@a", "https://a b", 1]) {
-    assert.throws(() => new App({ publicUrl }), /QUORATE_PUBLIC_URL.*such as https:/, String(publicUrl));
+    assert.throws(() => new App({ publicUrl }), /publicUrl.*such as https:/, String(publicUrl));
   }
   assert.ok(new App({ publicUrl: "http://[::1]:8080/hooks/" }));
+});
+
+test("an app without callbacks ignores QUORATE_PUBLIC_URL", async (t) => {
+  process.env.QUORATE_PUBLIC_URL = "quorate.example.com";
+  t.after(() => delete process.env.QUORATE_PUBLIC_URL);
+  const app = newApp();
+  const run = await runTask(app, app.task("add:one", (_, n) => n + 1), 1);
+  assert.equal(run.result(), 2);
 });

@@ -46,3 +46,15 @@ test("only a task has a revision", () => {
   assert.throws(() => new App().effect("pay:card", (input) => input, { revision: 1 }), /revision/);
   assert.throws(() => new App().remote("shop:order", { revision: 1 }), /revision/);
 });
+
+test("a declaration reads inherited options", async () => {
+  class Options {
+    get keyed() {
+      return true;
+    }
+  }
+  const app = new App();
+  const cart = app.task("shop:cart", (t) => t.runKey, new Options());
+  const run = await runTask(app, cart, undefined, { key: "ada" });
+  assert.equal(run.result(), "ada");
+});

@@ -9,7 +9,8 @@ import { argument, claimValue, named, perform, requireFunction, saveValue, tries
 
 /** The inner step, in which the node looks for the ticket. */
 export const callbackStep = "!callback";
-const remedy = "the address at which other services reach the nodes, such as https://hooks.example.com";
+const remedy = "the address at which other services reach the nodes, such as https://hooks.example.com, without a query or a password";
+const publicUrlPattern = /^https?:\/\/[^\s/?#@:][^\s/?#@]*(\/[^\s?#]*)?$/;
 
 export interface SavedCallback {
   ticket: string;
@@ -17,12 +18,12 @@ export interface SavedCallback {
   signal: string;
 }
 
-/** Returns the URL without a final slash, or "" if it is unset. */
+/** Checks the app's option. Only a callback checks the variable, which must not stop a program that has none. */
 export function checkedPublicUrl(url: unknown): string {
-  if (typeof url !== "string" || !/^(https?:\/\/[^\s/?#@:][^\s/?#@]*(\/[^\s?#]*)?)?$/.test(url)) {
-    throw new TypeError(`publicUrl (QUORATE_PUBLIC_URL) is ${JSON.stringify(url)}; use ${remedy}, without a query or a password`);
+  if (typeof url !== "string" || !publicUrlPattern.test(url)) {
+    throw new TypeError(`publicUrl is ${JSON.stringify(url)}; use ${remedy}`);
   }
-  return url.replace(/\/+$/, "");
+  return url;
 }
 
 export function callback(frame: Frame, name: string, run: (url: string) => unknown, options: StepOptions & Identified = {}): Promise<string> {
@@ -58,8 +59,8 @@ function savedCallback(inner: Frame, step: string): Promise<SavedCallback> {
 
 async function create({ attempt, journal }: Frame, step: string): Promise<object> {
   const { cluster, path, claim, stopping } = attempt;
-  const base = attempt.extensions?.publicUrl;
-  if (!base) throw journal.fail(`callback "${step}" needs a URL; set the app's publicUrl or QUORATE_PUBLIC_URL to ${remedy}`);
+  const base = attempt.extensions?.publicUrl?.replace(/\/+$/, "") ?? "";
+  if (!publicUrlPattern.test(base)) throw journal.fail(`callback "${step}" needs a valid URL; set the app's publicUrl or QUORATE_PUBLIC_URL to ${remedy}`);
   const request = { body: { ...claim, name: step }, patienceMs: Infinity, signal: stopping };
   const { ticket, signal } = await cluster.call<Omit<SavedCallback, "url">>("POST", `${path}/callbacks`, request).catch((e: unknown) => {
     throw journal.rejection(step, e);

@@ -53,8 +53,9 @@ export class Declaration<In, Out> {
     private readonly terms: object, private readonly step: RunStep,
   ) {
     [this.action, this.target] = splitCapability(capability);
-    requireKnown(options, [...taskOptionNames, "limit", "parse", "keyed", "stateTtl", "outageWait", ...scheduleOptionNames]);
-    const { limit, cron, zone, overlap, missed, input, parse, keyed, stateTtl, outageWait, ...defaults } = options;
+    requireKnown(options, [...taskOptionNames, "limit", "parse", "keyed", "stateTtl", "outageWait", "revision", ...scheduleOptionNames]);
+    const { limit, cron, zone, overlap, missed, input, parse, keyed, stateTtl, outageWait, revision, ...defaults } = options;
+    if (revision !== undefined && this.isEffect) throw new TypeError("an effect has no revision; set it on the calling task");
     this.keyed = keyedFields({ keyed, stateTtl, cron, limit }, this.isEffect);
     requireValidator(parse);
     this.parsed = parse !== undefined;
