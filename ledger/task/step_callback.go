@@ -147,7 +147,7 @@ func callbacksOf(steps []*Step) (list []*callback) {
 	return list
 }
 
-// replacesTicket reports whether a rewind starts a callback anew. Otherwise its function is kept, or continues with the same URL.
+// replacesTicket reports whether a rewind restarts a callback. Otherwise its function is kept, or continues with the same URL.
 func (w *rewind) replacesTicket(c *callback, fork bool) bool {
 	if c.function != nil && !w.dropped[c.function] {
 		return false
@@ -164,7 +164,7 @@ func (w *rewind) replacesTicket(c *callback, fork bool) bool {
 	return !resumes || w.from > 0 && c.function.order() >= w.from
 }
 
-// CallbackConflict names a callback that a retry or fork would start anew, and a standing effect that has received its URL.
+// CallbackConflict names a callback that a retry or fork would restart, and an effect in force that has received its URL.
 type CallbackConflict struct {
 	Callback string `json:"callback,omitempty"`
 	Effect   string `json:"effect,omitempty"`

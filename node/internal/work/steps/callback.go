@@ -16,7 +16,7 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// A callback's caller has no token, and gives up for good on most 4xx statuses. Invariants:
+// A callback's caller has no token, and stops retrying after most 4xx statuses. Invariants:
 //
 //   - Only the leader's state proves a ticket wrong. A replica's match is enough, because the ledger checks that the
 //     ticket's step still exists.
