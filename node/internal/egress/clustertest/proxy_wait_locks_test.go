@@ -258,7 +258,8 @@ func TestUnwoundStepIsSuspendedAndKeepsItsReservation(t *testing.T) {
 		defer session.Close()
 		outcomes := make(chan durable.Outcome, 2)
 		observe := func(ctx context.Context, step durable.StepInfo, next durable.Next) {
-			if outcome := next(ctx); step.Name == "outer" {
+			outcome := next(ctx)
+			if step.Name == "outer" {
 				outcomes <- outcome
 			}
 		}
