@@ -23,6 +23,7 @@ var inert = []string{
 	"declare_capabilities", "rate_agent", "claim_trust", "submit_blueprint", "report_pitfall", "send_message", "read_messages",
 	"judge_task", "dismiss", // the task has already finished
 	"pause_schedule", "dismiss_schedule_times", "remove_schedule", "delete_keyed",
+	"create_callback",           // it writes nothing
 	"declare_handlers",          // the rules see a task after its declaration is applied
 	"put_limit", "remove_limit", // they only delay tasks that the rules have admitted
 	"stand_for_leader", "fleet_heartbeat", "resign", "reserve", "renew_reservation", "release", "release_all",
