@@ -289,6 +289,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.RetryRun{OnNewState: task.IgnoreNewState, Command: &Retry{ID: id, By: "ann"}},
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, By: "ann"},
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, ExtensionMillis: 180_000, By: "ann"},
+		&Spending{Node: 1, Number: 2, Calls: []Call{{Credential: "k", Fleet: "web", Customer: "cus_81", Nano: 7}, {Credential: "k"}}},
 		&task.KeyCancel{Key: KeyHash{1}, Message: KeyMessageID{2}, By: "ann", Reason: "spam"},
 		&task.KeyDeleteForReason{Delete: KeyDelete{KeyRef: KeyRef{Fleet: "web", Capability: "chat:user", Key: "u7"}, By: "ann", Erase: true, AsOf: 300}, Reason: "request 7"},
 		&task.TakeClasses{ID: id, Classes: []string{"personal"}, Salt: [16]byte{1}, Report: &ChildReport{StepRef: StepRef{Parent: id, Name: "a", First: 1}, State: StepDone}},

@@ -209,7 +209,10 @@ func (a *Account) read(r *wire.Reader) {
 	a.name = a.rowKey()
 }
 
-const kindSpending wire.Kind = 31
+const (
+	kindSpending        wire.Kind = 31
+	kindSpendingFormat9 wire.Kind = 82 // a Spending in which a call has a customer
+)
 
 // MaxShareUpdates is the maximum number of share updates in one command.
 const MaxShareUpdates = 1 << 14
@@ -248,6 +251,11 @@ const (
 )
 
 func (c *Spending) CommandKind() wire.Kind {
+	for i := range c.Calls {
+		if c.Calls[i].Customer != "" {
+			return kindSpendingFormat9
+		}
+	}
 	if len(c.Charges) > 0 {
 		return kindSpendingFormat4
 	}
@@ -256,16 +264,20 @@ func (c *Spending) CommandKind() wire.Kind {
 
 // Append implements Command.
 func (c *Spending) Append(dst []byte) []byte {
-	dst = wire.AppendUint(wire.AppendUint(wire.AppendUint(wire.AppendHead(dst, c.CommandKind()), c.Node), c.Number), uint64(len(c.Calls)))
+	kind := c.CommandKind()
+	dst = wire.AppendUint(wire.AppendUint(wire.AppendUint(wire.AppendHead(dst, kind), c.Node), c.Number), uint64(len(c.Calls)))
 	for i := range c.Calls {
 		dst = c.Calls[i].appendPriced(dst)
+		if kind == kindSpendingFormat9 {
+			dst = wire.AppendString(dst, c.Calls[i].Customer)
+		}
 	}
 	dst = wire.AppendUint(dst, uint64(len(c.Updates)))
 	for _, u := range c.Updates {
 		dst = wire.AppendUint(wire.AppendUint(wire.AppendUint(wire.AppendUint(wire.AppendInt(u.appendID(dst), u.Window), u.Spent), u.Keep), u.Need), u.Spare)
 	}
 	dst = append(dst, uint8(c.Restart))
-	if len(c.Charges) > 0 {
+	if kind != kindSpending {
 		dst = wire.AppendUint(dst, uint64(len(c.Charges)))
 	}
 	for i := range c.Charges {
@@ -276,20 +288,28 @@ func (c *Spending) Append(dst []byte) []byte {
 
 func (c *Spending) read(r *wire.Reader) {
 	c.Node, c.Number = r.Uint(), r.Uint()
+	if r.Err != nil {
+		return
+	}
+	kind := wire.Kind(r.Data[1])
 	for range r.Count(minCallBytes) {
-		c.Calls = append(c.Calls, readPricedCall(r))
+		call := readPricedCall(r)
+		if kind == kindSpendingFormat9 {
+			call.Customer = r.Str()
+		}
+		c.Calls = append(c.Calls, call)
 	}
 	for range r.Count(minAccountIDBytes + 5) {
 		c.Updates = append(c.Updates, ShareUpdate{readAccountID(r), r.Int(), r.Uint(), r.Uint(), r.Uint(), r.Uint()})
 	}
 	c.Restart = Restart(r.U8())
-	if r.Err != nil || wire.Kind(r.Data[1]) == kindSpending {
+	if r.Err != nil || kind == kindSpending {
 		return
 	}
 	for range r.Count(3) {
 		c.Charges = append(c.Charges, readChargeBase(r))
 	}
-	if len(c.Charges) == 0 {
+	if c.CommandKind() != kind {
 		r.Fail("the batch belongs to another command")
 	}
 }

@@ -35,6 +35,9 @@ type Call struct {
 	Ancestors string       // the IDs of up to MaxAncestors ancestors of Task, 16 bytes each, ending with Root
 	Estimated bool         // the origin did not report the usage completely
 	Unpriced  bool         // the model has no price, so Nano comes from the fallback price
+
+	// Since Format9.
+	Customer string // empty: none
 }
 
 // MaxCalls is the maximum number of calls in one command.
@@ -58,7 +61,7 @@ func readCall(r *wire.Reader) Call {
 	return x
 }
 
-// appendPriced encodes all fields.
+// appendPriced encodes the fields that Format3 has.
 func (x *Call) appendPriced(dst []byte) []byte {
 	dst = append(wire.AppendString(x.append(dst), x.Model), x.Root[:]...)
 	return wire.AppendBool(wire.AppendBool(wire.AppendString(dst, x.Ancestors), x.Estimated), x.Unpriced)

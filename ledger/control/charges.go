@@ -53,11 +53,20 @@ func readChargeBase(r *wire.Reader) Charge {
 	return x
 }
 
-func (x *Charge) append(dst []byte) []byte { return x.Call.appendPriced(x.appendBase(dst)) }
+func (x *Charge) append(dst []byte) []byte {
+	dst = x.Call.appendPriced(x.appendBase(dst))
+	if x.Call.Customer != "" {
+		dst = wire.AppendString(dst, x.Call.Customer)
+	}
+	return dst
+}
 
 func (x *Charge) read(r *wire.Reader) {
 	*x = readChargeBase(r)
 	x.Call = readPricedCall(r)
+	if r.Err == nil && len(r.Rest()) > 0 {
+		x.Call.Customer = r.Str()
+	}
 }
 
 // Charges returns the stored charges, oldest first. Callers must not modify them.

@@ -46,7 +46,7 @@ import (
 //	'A' budget 0 meter, agent or task
 //	                    account: budget, meter u8, agent or task, window, spent, lost, updated at,
 //	                    [raft ID, held, wanted, queued since, updated at]
-//	'H' ID u64 BE        charge: ID, pending path, [budget, meter u8, agent or task], call
+//	'H' ID u64 BE        charge: ID, pending path, [budget, meter u8, agent or task], call; since format 9 optionally its customer
 //	'j' budget 0 agent 0 meter
 //	                    share: budget, agent, meter u8, window, drawn, [raft ID, number, granted, held, expiry]
 //	'e' name            outlet: name, fleet, about, key, ciphertext (byte string), by, updated at,

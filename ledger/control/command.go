@@ -54,6 +54,9 @@ var commands = [256]commandInfo{
 	// The extension of retention
 	kindFleetRetentionFormat9: onControl(shard.Format9, (*Control).fleetRetention),
 
+	// Customers' calls and budgets
+	kindSpendingFormat9: onControl(shard.Format9, (*Control).spending),
+
 	// Dead letters
 	kindFleetRetentionFormat6: onControl(shard.Format6, (*Control).fleetRetention),
 

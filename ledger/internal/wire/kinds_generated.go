@@ -79,6 +79,7 @@ var Kinds = [256]KindInfo{
 	79:  {"FirstTokenPut", OwnerControl, 3},
 	80:  {"JudgeResult", OwnerTask, 3},
 	81:  {"FleetAutonomyEvidence", OwnerControl, 3},
+	82:  {"SpendingFormat9", OwnerControl, 9},
 	84:  {"CertifyVersion", OwnerControl, 3},
 	85:  {"FleetEvalDemands", OwnerControl, 3},
 	88:  {"ReportIssued", OwnerControl, 3},
