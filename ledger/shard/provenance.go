@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/quorate/quorate/ledger/internal/lists"
@@ -20,6 +21,8 @@ const (
 	MaxLineage    = 32  // beyond this, the most distant ones but the root are dropped
 	MaxRequesters = 64  // of each other list; a task keeps its first and last requesters, and is otherwise rejected
 	MaxAuthors    = 256 // agents of deleted steps and of grandchildren; further ones are dropped
+
+	MaxCustomerBytes = 128 // of a customer's name
 )
 
 // Provenance describes where a task comes from. Its fleet and its own submitter are in its task.Spec.
@@ -43,12 +46,16 @@ type Provenance struct {
 	ReachedMillis int64
 	// CopyOf is set for a link's copy whose key its origin may reuse. It is not inherited. Since format 8.
 	CopyOf CopyOrigin
+	// Customer is the name under which the task is listed and charged, in its fleet. It never changes. Since format 9.
+	Customer string
 }
 
 // Encode returns the value of task.Spec.Provenance, which is nil for the zero Provenance.
 func (p *Provenance) Encode() []byte {
 	b := wire.AppendString(nil, p.Token)
-	if len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes)+len(p.ResultClass)+len(p.Original)+len(p.CopyOf.Original) == 0 {
+	hasLists := len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes) > 0
+	hasCopyOf := p.CopyOf.Original != "" || p.Customer != "" // each field needs all that precede it
+	if !hasLists && !hasCopyOf && len(p.ResultClass)+len(p.Original) == 0 {
 		if p.Token == "" {
 			return nil
 		}
@@ -58,7 +65,7 @@ func (p *Provenance) Encode() []byte {
 	for _, list := range p.lists() {
 		b = wire.AppendStrings(b, *list)
 	}
-	hasFormat8 := p.ReachedMillis != 0 || p.CopyOf.Original != ""
+	hasFormat8 := p.ReachedMillis != 0 || hasCopyOf
 	hasText := p.ResultClass != "" || p.Original != "" || hasFormat8
 	if !p.CreatedIn.IsZero() || hasText {
 		b = append(b, p.CreatedIn[:]...)
@@ -72,8 +79,11 @@ func (p *Provenance) Encode() []byte {
 	if hasFormat8 {
 		b = wire.AppendInt(b, p.ReachedMillis)
 	}
-	if p.CopyOf.Original != "" {
+	if hasCopyOf {
 		b = wire.AppendString(wire.AppendString(b, p.CopyOf.Original), p.CopyOf.History)
+	}
+	if p.Customer != "" {
+		b = wire.AppendString(b, p.Customer)
 	}
 	return b
 }
@@ -105,6 +115,9 @@ func DecodeProvenance(b []byte) (p Provenance) {
 		if hasText && len(r.Rest()) > 0 {
 			p.CopyOf = CopyOrigin{Original: r.Str(), History: r.Str()}
 		}
+		if hasText && len(r.Rest()) > 0 {
+			p.Customer = r.Str()
+		}
 	}
 	return p
 }
@@ -119,9 +132,10 @@ func (p *Provenance) Merge(from *Provenance, by string) {
 }
 
 // Inherit makes p the provenance of a task that the task id has created. If p already has ancestors, they stay,
-// and so does its root.
+// and so does its root. If it already has a customer, that stays too.
 func (p *Provenance) Inherit(id TaskID, from *Provenance, by, class string) {
 	p.Merge(from, by)
+	p.Customer = cmp.Or(p.Customer, from.Customer)
 	p.Classes = lists.Union(p.Classes, class)
 	if extra := len(p.Requesters) - MaxRequesters; extra > 0 { // the workers of an endless chain
 		p.Requesters = slices.Concat(p.Requesters[:MaxRequesters/2], p.Requesters[MaxRequesters/2+extra:])

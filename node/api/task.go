@@ -46,7 +46,15 @@ type TaskSpec struct {
 	AffinityWaitSeconds float64 `json:"affinity_wait_seconds,omitempty" doc:"How long the task waits for its preferred agent before any idle agent may take it; default 0, at most 3600. Requires affinity or parent_task_id"`
 
 	Limit *TaskLimit `json:"limit,omitempty" doc:"The concurrency or rate limit that the task counts against; not allowed for a declared action"`
+
+	Customer string `json:"customer,omitempty" doc:"The customer under which the task is listed and charged: an opaque ID of 1 to 128 bytes, scoped to the fleet. Default: that of its creator or parent, from which it must not differ. Naming a new one needs the role submitter. Ledger format 9"`
 }
+
+// MaxCustomerBytes limits the name of a customer.
+const MaxCustomerBytes = 128
+
+// CustomerFormat is the ledger format since which a task can have a customer.
+const CustomerFormat = 9
 
 // AgentAffinity is the prefix of an affinity key that names the preferred agent.
 const AgentAffinity = "agent:"
@@ -146,6 +154,7 @@ type Lease struct {
 
 	AttemptTimeoutSeconds float64 `json:"attempt_timeout_seconds,omitempty" doc:"The lease is revoked when the attempt has run this long"`
 	Affinity              string  `json:"affinity,omitempty" doc:"The task's affinity key, which identifies the state that the agent should load or reuse"`
+	Customer              string  `json:"customer,omitempty" doc:"The task's customer, which the tasks and proxied calls that it causes inherit"`
 
 	// On a work stream, the node renews the lease, so the task usually lasts beyond ExpiresAt.
 	ExpiresAt time.Time `json:"lease_expires_at,omitzero" doc:"When the lease ends unless it is renewed, by the cluster's clock"`

@@ -9,5 +9,5 @@ func (t *Task) AsLease() Lease {
 		Description: t.Description, Input: t.Input, Context: t.Context, Priority: t.Priority, Guarantee: t.Guarantee,
 		Attempt: t.Attempts, LeaseSeconds: t.LeaseSeconds, IdempotencyKey: cmp.Or(t.IdempotencyKey, t.TaskID),
 		Deadline: t.Deadline, SessionID: t.SessionID, ParentTaskID: t.ParentTaskID, Traceparent: cmp.Or(t.AttemptTraceparent, t.Traceparent), Tracestate: t.Tracestate,
-		Checkpoint: t.Checkpoint, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity}
+		Checkpoint: t.Checkpoint, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity, Customer: t.Customer}
 }

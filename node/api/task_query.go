@@ -28,6 +28,10 @@ type TaskFilter struct {
 
 	DeadLetters bool `query:"dead_letters"` // only dead letters
 
+	// Customer selects the tasks of one customer. An empty name is an error, so that a missing ID cannot select all tasks.
+	Customer *string `query:"customer"`
+	NoParent bool    `query:"no_parent"` // only tasks without parent_task_id, which includes forks and handlers' submissions
+
 	Key      string `query:"key"`      // the idempotency key, in any fleet unless FleetID is set
 	ID       string `query:"id"`       // a task ID, or at least its last [ShortIDLength] characters
 	Retrying bool   `query:"retrying"` // only tasks for which [Task.Retrying] is true

@@ -120,8 +120,12 @@ func (p *plan) parameters() (list []Parameter) {
 		switch f.Type.Kind() {
 		case reflect.Bool:
 			x.Kind = "boolean"
-		case reflect.Int, reflect.Uint64, reflect.Uint32, reflect.Pointer:
+		case reflect.Int, reflect.Uint64, reflect.Uint32:
 			x.Kind = "integer"
+		case reflect.Pointer:
+			if f.Type.Elem().Kind() != reflect.String {
+				x.Kind = "integer"
+			}
 		case reflect.Slice:
 			x.Many = true
 		default:
@@ -210,6 +214,8 @@ func parameter(name string, values []string, into reflect.Value) error {
 	switch p := into.Addr().Interface().(type) {
 	case *string:
 		*p = s
+	case **string:
+		*p = &s
 	case *[]string:
 		for _, v := range values {
 			*p = append(*p, strings.Split(v, ",")...)

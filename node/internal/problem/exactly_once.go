@@ -19,6 +19,11 @@ var (
 		meaning: "The idempotency key belongs to a task that was submitted with a different request.",
 		hint:    "use a new key for a new request",
 	})
+	CustomerDiffers = declare(entry{
+		code: "customer_differs", status: 422, layer: 7, retry: api.RetryNo,
+		meaning: "The request has another customer than its creator or parent, or than the task or keyed workflow that owns its key.",
+		hint:    "omit the customer to inherit it, and include the customer in keys that customers must not share",
+	})
 	IdempotencyKeyMissing = declare(entry{
 		code: "idempotency_key_missing", status: 422, layer: 7, retry: api.RetryNo,
 		meaning: "An exactly_once task requires an idempotency key.",
