@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -134,19 +133,16 @@ func (c *Control) eachCostRow(tier costTier, fromDay, beforeDay uint32, visit fu
 	if fromDay >= beforeDay {
 		return
 	}
-	err := c.Costs().eachRow(costDayKey(tier, fromDay), costDayKey(tier, beforeDay), func(row *CostRow, ancestors []byte) bool {
+	c.Costs().mustEachRow(costDayKey(tier, fromDay), costDayKey(tier, beforeDay), func(row *CostRow, ancestors []byte) bool {
 		visit(row, ancestors)
 		return true
 	})
-	if err != nil {
-		panic(fmt.Sprintf("ledger: control shard: checkpoint: %v", err))
-	}
 }
 
 // asCall returns one call with the attribution and the amounts of a row.
 func (r *CostRow) asCall(ancestors string) Call {
 	x := Call{Millis: int64(r.Day) * dayMillis, Credential: r.Credential, Model: r.Model, Agent: r.Agent, Fleet: r.Fleet,
-		Task: r.Task, Ancestors: ancestors, In: r.In, Out: r.Out, Nano: r.Nano}
+		Customer: r.Customer, Task: r.Task, Ancestors: ancestors, In: r.In, Out: r.Out, Nano: r.Nano}
 	copy(x.Root[:], ancestors[max(len(ancestors)-len(x.Root), 0):])
 	return x
 }

@@ -118,7 +118,7 @@ const (
 // reset empties the state. The order of the tables is that of Digest, which replicas compare: append
 // new tables at the end.
 func (c *Control) reset(cold shard.Cold, appendRecord func([]byte)) {
-	*c = Control{cold: cold, journal: journal.New(shard.ControlShard, appendRecord), costs: costStore{maxRows: MaxCostRows}}
+	*c = Control{cold: cold, journal: journal.New(shard.ControlShard, appendRecord), costs: costStore{maxRows: MaxCostRows, maxCustomerRows: MaxCustomerCostRows}}
 	removed := hashedBy(&c.removed, initTable(&c.removed, c, rowRemoved, unlimited), (*removedID).hash)
 	removed.restore = c.restoreRemoved
 	c.tables = []tableCodec{

@@ -15,6 +15,7 @@ import (
 // Invariants:
 //
 //   - Each row's difference also goes to the coarser tiers and to the budgets, so all of them still agree.
+//   - Once a day's task rows have expired, the customer rows are the most detailed ones of their calls; see cost_customers.go.
 //   - A stored [Charge] gets its part of its row's new cost, so a later settlement subtracts the right amount.
 //   - Repeating a correction changes nothing.
 //   - A day can have millions of rows, so [CostView.PlanCorrection] divides it into commands of a bounded size.
@@ -108,26 +109,21 @@ func (c *Control) costCorrect(x *CostCorrect) shard.Outcome {
 		return invalid("the correction has an unknown basis, or its amount is too large")
 	}
 	view := c.Costs()
-	tier := view.finestTier(x.Day)
-	first, end := string(costDayKey(tier, x.Day)), string(costDayKey(tier, x.Day+1))
-	from, to := cmp.Or(x.From, first), cmp.Or(x.To, end)
-	if from < first || from >= to || to > end {
+	tier, from, to, ok := view.rangeOf(x)
+	if !ok {
 		return invalid("the day's detail has expired during the correction; repeat it")
 	}
 	var rows []correctedRow
 	var weight uint64
 	scanned := 0
-	err := view.eachRow([]byte(from), []byte(to), func(row *CostRow, ancestors []byte) bool {
-		if x.matches(row) {
+	view.mustEachRow([]byte(from), []byte(to), func(row *CostRow, ancestors []byte) bool {
+		if x.matches(row) && !view.index.inCustomerTier(row) {
 			rows = append(rows, correctedRow{CostRow: *row, ancestors: string(ancestors)})
 			weight = addAmounts(weight, x.weight(row.CostUsage))
 		}
 		scanned++
 		return scanned <= maxCorrectionRows
 	})
-	if err != nil {
-		panic(fmt.Sprintf("ledger: control shard: checkpoint: %v", err))
-	}
 	if scanned > maxCorrectionRows {
 		return invalid("too many costs were recorded during the correction; repeat it")
 	}
@@ -143,13 +139,16 @@ func (c *Control) costCorrect(x *CostCorrect) shard.Outcome {
 		weight -= own
 		before.add(row.CostUsage)
 		after.add(row.next)
-		if row.next != row.CostUsage {
-			c.replaceCost(row.CostRow, row.ancestors, row.CostUsage, row.next)
-			changed = true
-		}
+		changed = changed || row.next != row.CostUsage
 	}
 	if !changed {
 		return shard.Outcome{Replayed: true}
+	}
+	byAgent := rows
+	if tier == tierCustomers {
+		byAgent = c.replaceCustomerRows(view, x, rows)
+	} else {
+		c.replaceRows(rows)
 	}
 	month := MeterMonthNano.Window(int64(x.Day) * dayMillis)
 	detail := fmt.Sprintf("%s: %d calls to %s on %d-%02d-%02d from cost %s to cost %s: %s", x.Credential, before.Calls, x.Model,
@@ -159,10 +158,35 @@ func (c *Control) costCorrect(x *CostCorrect) shard.Outcome {
 	c.correctCharges(x, tier, rows)
 	for _, b := range c.budgets.rows {
 		for _, m := range []Meter{MeterNano, MeterMonthNano, MeterTaskNano} {
-			c.correctAccounts(b, m, rows)
+			c.correctAccounts(b, m, byAgent)
 		}
 	}
 	return shard.Outcome{}
+}
+
+// rangeOf returns the rows that a correction reads. ok is false if a correction of its day does not rewrite them.
+func (v *CostView) rangeOf(x *CostCorrect) (tier costTier, from, to string, ok bool) {
+	tiers := v.correctedTiers(x.Day)
+	if x.From == "" && len(tiers) > 1 { // one range cannot cover the day
+		return 0, "", "", false
+	}
+	for _, tier := range tiers {
+		first, end := string(costDayKey(tier, x.Day)), string(costDayKey(tier, x.Day+1))
+		from, to = cmp.Or(x.From, first), cmp.Or(x.To, end)
+		if first <= from && from < to && to <= end {
+			return tier, from, to, true
+		}
+	}
+	return 0, "", "", false
+}
+
+// replaceRows stores the new usage of rows in every tier.
+func (c *Control) replaceRows(rows []correctedRow) {
+	for i := range rows {
+		if row := &rows[i]; row.next != row.CostUsage {
+			c.replaceCost(row.CostRow, row.ancestors, row.CostUsage, row.next)
+		}
+	}
 }
 
 // correctCharges gives each stored charge its part of its row's new cost.

@@ -1,6 +1,10 @@
 package control
 
-import "cmp"
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
 
 // Limits on the rows that one [CostCorrect] reads. A plan leaves room for the rows that are added before it is applied.
 const (
@@ -19,31 +23,17 @@ type CorrectionPart struct {
 
 // PlanCorrection divides corrections into commands of a bounded size. Those with [CorrectToTotal] share total.
 func (v *CostView) PlanCorrection(total uint64, corrections ...CostCorrect) (parts []CorrectionPart, err error) {
-	var weight uint64
 	for _, x := range corrections {
-		tier, room := v.finestTier(x.Day), 0
-		err := v.eachRow(costDayKey(tier, x.Day), costDayKey(tier, x.Day+1), func(row *CostRow, _ []byte) bool {
-			room--
-			if !x.matches(row) {
-				return true
+		for _, tier := range v.correctedTiers(x.Day) {
+			parts, err = v.planTier(parts, x, tier)
+			if err != nil {
+				return nil, err
 			}
-			key := string(row.rowKey(tier))
-			if room <= 0 {
-				x.From = key
-				parts = append(parts, CorrectionPart{Command: x})
-				room = plannedCorrectionRows
-			}
-			part := &parts[len(parts)-1]
-			part.Command.To = key + "\x00"
-			part.Before.add(row.CostUsage)
-			part.AfterNano = addAmounts(part.AfterNano, x.corrected(row.CostUsage, 0).Nano)
-			part.weight = addAmounts(part.weight, x.weight(row.CostUsage))
-			weight = addAmounts(weight, x.weight(row.CostUsage))
-			return true
-		})
-		if err != nil {
-			return nil, err
 		}
+	}
+	var weight uint64
+	for i := range parts {
+		weight = addAmounts(weight, parts[i].weight)
 	}
 	for i := range parts {
 		if part := &parts[i]; part.Command.Basis == CorrectToTotal {
@@ -55,6 +45,40 @@ func (v *CostView) PlanCorrection(total uint64, corrections ...CostCorrect) (par
 		}
 	}
 	return parts, nil
+}
+
+// planTier appends the parts that correct the rows of one tier.
+func (v *CostView) planTier(parts []CorrectionPart, x CostCorrect, tier costTier) ([]CorrectionPart, error) {
+	room := 0
+	err := v.eachRow(costDayKey(tier, x.Day), costDayKey(tier, x.Day+1), func(row *CostRow, _ []byte) bool {
+		room--
+		if !x.matches(row) || v.index.inCustomerTier(row) {
+			return true
+		}
+		key := string(row.rowKey(tier))
+		if room <= 0 {
+			x.From = key
+			parts = append(parts, CorrectionPart{Command: x})
+			room = plannedCorrectionRows
+		}
+		part := &parts[len(parts)-1]
+		part.Command.To = key + "\x00"
+		part.Before.add(row.CostUsage)
+		part.AfterNano = addAmounts(part.AfterNano, x.corrected(row.CostUsage, 0).Nano)
+		part.weight = addAmounts(part.weight, x.weight(row.CostUsage))
+		return true
+	})
+	return parts, err
+}
+
+// correctedTiers returns the tiers whose rows a correction of a day rewrites.
+func (v *CostView) correctedTiers(day uint32) []costTier {
+	finest := v.finestTier(day)
+	hasCustomers := slices.ContainsFunc(v.index.customerDays, func(d costDay) bool { return d.day == day })
+	if finest < tierTasks && hasCustomers {
+		return []costTier{finest, tierCustomers}
+	}
+	return []costTier{finest}
 }
 
 // finestTier returns the most detailed tier that still has a day.
@@ -74,4 +98,11 @@ func (v *CostView) eachRow(from, to []byte, visit func(row *CostRow, ancestors [
 		return err == nil && visit(&row, ancestors)
 	})
 	return cmp.Or(err, bad)
+}
+
+// mustEachRow is eachRow for Apply, which cannot go on without its checkpoint.
+func (v *CostView) mustEachRow(from, to []byte, visit func(row *CostRow, ancestors []byte) bool) {
+	if err := v.eachRow(from, to, visit); err != nil {
+		panic(fmt.Sprintf("ledger: control shard: checkpoint: %v", err))
+	}
 }

@@ -109,7 +109,7 @@ func TestCostsEqualTheSumOfTheCalls(t *testing.T) {
 		for q := *filter; q.By < 2*CostByAgent; q.By++ {
 			want := map[CostKey]CostUsage{}
 			for _, x := range calls {
-				if k := (&CostKey{uint32(x.Millis / dayMillis), x.Task, x.Fleet, x.Credential, x.Model, x.Agent, false}).project(q.By); keep(&x) {
+				if k := (&CostKey{uint32(x.Millis / dayMillis), x.Task, x.Fleet, x.Credential, x.Model, x.Agent, false, x.Customer}).project(q.By); keep(&x) {
 					u := want[k]
 					u.add(x.costUsage())
 					want[k] = u
