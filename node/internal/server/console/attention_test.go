@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/admin/health"
 	"github.com/quorate/quorate/node/internal/ops"
 	"github.com/quorate/quorate/node/internal/work/tasks"
 )
@@ -64,6 +65,32 @@ func TestStoppedNodeIsOneWarning(t *testing.T) {
 		f.sum()
 		if f.Needs.Count != c.want {
 			t.Errorf("%s: the items are %+v, want %d", name, f.Needs.Checks, c.want)
+		}
+	}
+}
+
+func TestFailingVerifierIsOneItem(t *testing.T) {
+	verifier := api.Task{TaskID: "t000g38l5a55j6erppt3te011k5", State: "submitted", LastError: "the bank is down", TaskSpec: api.TaskSpec{Action: "pay.verify", Target: "bank"}}
+	for retrying, want := range map[int]int{1: 1, 2: 2} { // the second retrying task verifies no listed effect
+		table := (&fake{state: "unknown"}).table()
+		tasks.GetOp.Override(table, func(context.Context, ops.Wait) (api.Task, error) { return verifier, nil })
+		tasks.ListOp.Override(table, func(_ context.Context, q api.TaskFilter) (page api.TaskPage, _ error) {
+			if len(q.States) == 1 && q.States[0] == "unknown" {
+				page.Tasks = []api.Task{{TaskID: id, State: "unknown", TaskTxn: api.TaskTxn{VerifyTaskID: verifier.TaskID}}}
+			}
+			return page, nil
+		})
+		tasks.CountOp.Override(table, func(context.Context, api.TaskCountRequest) (api.TaskCount, error) {
+			group := api.TaskGroup{Action: "pay.verify", Target: "bank", Cause: verifier.LastError, Count: retrying, TaskID: verifier.TaskID}
+			return api.TaskCount{Count: retrying, Exact: true, Groups: []api.TaskGroup{group}}, nil
+		})
+		health.ClusterOp.Override(table, func(context.Context, ops.None) (api.Cluster, error) { return api.Cluster{}, nil })
+		health.DoctorOp.Override(table, func(context.Context, ops.None) (api.Doctor, error) {
+			return api.Doctor{Checks: []api.DoctorCheck{{Layer: 1, Name: "attempts", Status: "warn", Hint: "see an example: quorate task why " + verifier.TaskID}}}, nil
+		})
+		page := ask(New(table, Config{Logger: slog.New(slog.DiscardHandler)}), "GET", Prefix, nil).Body.String()
+		if got := strings.Count(page, verifier.LastError); got != want || strings.Contains(page, "h-checks") || strings.Contains(page, "h-retrying") != (want > 1) {
+			t.Errorf("with %d retrying tasks, the overview has the error %d times, want %d and no further section", retrying, got, want)
 		}
 	}
 }

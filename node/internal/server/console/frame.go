@@ -274,10 +274,11 @@ func (f *frame) sum() {
 			continue
 		}
 		hasSection := slices.Contains(checksWithOwnSection, c.Name) || showsDoubt && strings.HasPrefix(c.Name, "in doubt")
-		if (c.Status == "warn" || c.Status == "fail") && !hasSection {
+		if (c.Status == "warn" || c.Status == "fail") && !hasSection && !n.listsVerifier(c.Example()) {
 			n.Checks = append(n.Checks, c)
 		}
 	}
+	n.omitListedVerifiers()
 	approvals := max(len(n.Approve), f.Cluster.Tasks["awaiting_approval"])
 	inDoubt := max(len(n.Doubt), f.Cluster.Tasks["unknown"]-n.routineUnknown)
 	n.Count = approvals + inDoubt + len(n.Questions) + len(n.Undo) + len(n.Stuck) + len(n.Silent) + len(n.Checks)

@@ -61,6 +61,7 @@ type stepRow struct {
 	Awaited      bool
 	Tries        uint32 // 0 for a single try
 	Took         time.Duration
+	Untimed      bool // an undo that has not run, or whose task cannot be read
 	Life         life
 
 	from, to time.Time
@@ -141,13 +142,17 @@ func (l *stepList) note(v *visit, t *api.Task, s *api.Step) {
 	}
 }
 
-// completeSteps loads the states of the rows' unfinished children, and the text of streamed steps. A row keeps
-// its plain description if that fails.
+// completeSteps loads the states of the rows' unfinished children, the times of their undos, and the text of streamed
+// steps. A row keeps its plain description if that fails.
 func (v *visit) completeSteps(t *api.Task, l *stepList, streamed []*api.Step) {
 	var all contain.Group
 	read := 0
 	for i := range l.Rows {
 		r := &l.Rows[i]
+		if r.Untimed && r.step.TaskID != "" {
+			all.Go(func() { v.timeUndo(r) })
+			continue
+		}
 		if r.step == nil || !r.open || r.step.TaskID == "" || read == childrenRead {
 			continue
 		}
@@ -267,7 +272,20 @@ func rowOf(t *api.Task, s *api.Step, callbacks steps.CallbackNames, now time.Tim
 		r.Says += " after a failed try: " + s.Error
 	}
 	r.Took = max(r.to.Sub(r.from), 0)
+	r.Untimed = s.Kind == api.StepUndo // the step has only the time of its declaration
 	return r
+}
+
+// timeUndo gives the row of an undo the times of its task.
+func (v *visit) timeUndo(r *stepRow) {
+	undo, e := load(v, tasks.GetOp, ops.Wait{ID: r.step.TaskID})
+	if e != nil {
+		return
+	}
+	r.from = undo.CreatedAt
+	r.to = *cmp.Or(undo.CompletedAt, &v.now)
+	r.Took = max(r.to.Sub(r.from), 0)
+	r.Untimed = false
 }
 
 func seriesRow(members []*api.Step, now time.Time) stepRow {
@@ -347,9 +365,14 @@ func (l *stepList) withStarts(records []api.Record) []api.Record {
 func (l *stepList) draw(position func(time.Time) float64) {
 	for i := 0; l != nil && i < len(l.Rows); i++ {
 		r := &l.Rows[i]
+		if r.Untimed {
+			continue
+		}
 		b := bar{Kind: "run", X: min(position(r.from), 99.6)}
 		b.W = max(position(r.to)-b.X, .4)
-		if s := r.step; s != nil && (r.open || s.Kind != api.StepChild && s.Kind != api.StepValue) {
+		if s := r.step; s != nil && s.Kind == api.StepUndo {
+			b.Kind = "undo"
+		} else if s != nil && (r.open || s.Kind != api.StepChild && s.Kind != api.StepValue) {
 			b.Kind = cmp.Or(waits[s.Kind][1], b.Kind)
 		} else if r.open {
 			b.Kind = "held"

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"html"
+	"log/slog"
 	"net/url"
 	"regexp"
 	"strings"
@@ -188,5 +189,34 @@ func TestEachRoleGetsItsForms(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: %v, want %s", role, got, want)
 		}
+	}
+}
+
+func TestUndoIsDrawnWhenItRan(t *testing.T) {
+	declared := time.Now().Add(-time.Hour)
+	started := declared.Add(30 * time.Minute)
+	table := (&fake{state: "rolled_back"}).table()
+	steps.OutlineOp.Override(table, func(context.Context, string) ([]api.Step, error) {
+		return []api.Step{
+			{Name: "refund", Kind: api.StepUndo, State: api.StepDone, TaskID: "refund", Undone: true, OpenedAt: declared, At: declared},
+			{Name: "restock", Kind: api.StepUndo, State: api.StepDone, OpenedAt: declared, At: declared},
+		}, nil
+	})
+	tasks.GetOp.Override(table, func(_ context.Context, q ops.Wait) (api.Task, error) {
+		if q.ID == id {
+			return api.Task{TaskID: id, State: "rolled_back", CreatedAt: declared, CompletedAt: new(started.Add(time.Minute)), TaskTxn: api.TaskTxn{StepCount: 2}}, nil
+		}
+		return api.Task{State: "completed", CreatedAt: started, CompletedAt: new(started.Add(7 * time.Second))}, nil
+	})
+	page := ask(New(table, Config{Logger: slog.New(slog.DiscardHandler)}), "GET", Prefix+"tasks/"+id, nil).Body.String()
+	rows := regexp.MustCompile(`(?s)<td class="lf">(.*?)</td>\s*<td class="num">(.*?)</td>`).FindAllStringSubmatch(page, -1)
+	if len(rows) != 2 {
+		t.Fatalf("got %d rows, want 2", len(rows))
+	}
+	if ran := rows[0]; !strings.HasPrefix(ran[2], "7") || !strings.Contains(ran[1], `#undo)" x="50.00%"`) {
+		t.Errorf("the undo that ran took %q and is drawn as %s, want 7 s after the start", ran[2], ran[1])
+	}
+	if idle := rows[1]; idle[2] != "" || strings.Contains(idle[1], "<rect") {
+		t.Errorf("the undo that never ran took %q and is drawn as %s, want neither", idle[2], idle[1])
 	}
 }
