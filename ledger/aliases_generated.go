@@ -1129,6 +1129,9 @@ const MaxCostRows = control.MaxCostRows
 // MaxCredentials is [control.MaxCredentials].
 const MaxCredentials = control.MaxCredentials
 
+// MaxCustomerBytes is [shard.MaxCustomerBytes].
+const MaxCustomerBytes = shard.MaxCustomerBytes
+
 // MaxCutoffs is [control.MaxCutoffs].
 const MaxCutoffs = control.MaxCutoffs
 

@@ -15,11 +15,12 @@ import (
 
 type budgetCostsCmd struct {
 	clusterView `embed:""`
-	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent (or deployment) and task. Default: all except model; with --csv, all."`
+	By          []string `env:"-" placeholder:"DIMENSION" help:"Group by any of day, fleet, credential, model, agent (or deployment), task and customer. Default: all except model and customer; with --csv, all except customer."`
 	Agent       string   `env:"-" help:"Filter by agent or deployment."`
 	Task        string   `env:"-" task:"" help:"Filter by task."`
 	Children    bool     `env:"-" help:"With --task, include the task's descendants in its fleet."`
 	Fleet       string   `env:"-" help:"Filter by fleet."`
+	Customer    *string  `env:"-" help:"Filter by customer."`
 	Credential  string   `env:"-" help:"Filter by credential."`
 	Model       string   `env:"-" help:"Filter by model, as the origin reported it."`
 	Days        int      `help:"Number of days to show, including today. Default: all recorded days."`
@@ -36,6 +37,8 @@ func (*budgetCostsCmd) Help() string {
 
 --by deployment combines the agents of each deployment, as they last registered, in the agent column. In a table, --by agent does the same; JSON and CSV keep the IDs.
 
+--by customer has one row without a name for the calls that have no customer, so the rows add up to the total. It combines equal names in different fleets; --by fleet,customer keeps them apart.
+
 GET /v1/costs takes the flags as parameters, with fleet_id, agent_id and task_id for those filters. Over HTTP, pass next_cursor as cursor, with the same parameters, until a response has none.
 
 CSV follows RFC 4180, and its amounts are exact decimals with a point. A name that a spreadsheet would evaluate or convert, such as =1+1, 007, 1e5 or mar-1, or that starts with an apostrophe, gets one leading apostrophe. The file is UTF-8. If it has characters outside ASCII, it starts with a byte order mark, which Excel needs. In Python, open it as utf-8-sig.`
@@ -47,6 +50,7 @@ var costDimensions = []struct {
 	of   func(*api.Cost) string
 }{
 	{"day", func(x *api.Cost) string { return x.Day }}, {"fleet", func(x *api.Cost) string { return x.FleetID }},
+	{"customer", func(x *api.Cost) string { return x.Customer }},
 	{"credential", func(x *api.Cost) string { return x.Credential }}, {"model", func(x *api.Cost) string { return x.Model }},
 	{"agent", func(x *api.Cost) string { return x.AgentID }}, {"task", func(x *api.Cost) string { return x.TaskID }},
 }
@@ -57,9 +61,7 @@ func (c *budgetCostsCmd) Run(ctx context.Context, con console, cl *client.Client
 		c.By[i] = strings.ToLower(strings.TrimSpace(c.By[i]))
 	}
 	if c.CSV && len(c.By) == 0 {
-		for _, d := range costDimensions {
-			c.By = append(c.By, d.name)
-		}
+		c.By = []string{"day", "fleet", "credential", "model", "agent", "task"}
 	}
 	v, err := c.readGrouped(ctx, cl)
 	switch {
@@ -88,7 +90,7 @@ func (c *budgetCostsCmd) readGrouped(ctx context.Context, cl *client.Client) (ap
 // read returns all pages as one, or the single page that the flags select.
 func (c *budgetCostsCmd) read(ctx context.Context, cl *client.Client, by string) (api.CostList, error) {
 	f := api.CostFilter{AgentID: c.Agent, TaskID: c.Task, FleetID: c.Fleet, Days: c.Days, Credential: c.Credential, Model: c.Model, Children: c.Children,
-		From: c.From, To: c.To, By: by, Limit: c.Limit, Cursor: c.Cursor, Top: c.Top}
+		From: c.From, To: c.To, By: by, Limit: c.Limit, Cursor: c.Cursor, Top: c.Top, Customer: c.Customer}
 	var rows []api.Cost
 	for {
 		v, err := cl.Costs(ctx, f)
@@ -127,7 +129,7 @@ func (c *budgetCostsCmd) printTable(con console, v *api.CostList) error {
 	row := func(x *api.Cost) []string {
 		dimensions, cells := keyColumns(by, x)
 		for i, name := range dimensions {
-			if x.Remainder && cells[i] == "" && (name == "agent" || name == "task") {
+			if x.Remainder && cells[i] == "" && slices.Contains([]string{"agent", "task", "customer"}, name) {
 				cells[i] = "(remainder)"
 			}
 			cells[i] = dash(cells[i])
@@ -192,6 +194,8 @@ func (c *budgetCostsCmd) printNotes(con console, v *api.CostList) (err error) {
 	note(v.Total.Unpriced.Calls > 0, "note: %d of %d calls used a model without a price; --by model shows which", v.Total.Unpriced.Calls, v.Total.Calls)
 	note(c.Task != "" && v.TasksSince != "", "note: days before %s are no longer stored by task, and are omitted", v.TasksSince)
 	note(c.Agent != "" && v.AgentsSince != "", "note: days before %s are no longer stored by agent, and are omitted", v.AgentsSince)
+	note(c.Customer != nil && v.CustomersSince != "", "note: days before %s are no longer stored by customer, and are omitted", v.CustomersSince)
+	note(c.Customer != nil && c.Agent != "" && v.TasksSince != "", "note: days before %s are no longer stored by both customer and agent, and are omitted", v.TasksSince)
 	note(v.NextCursor != "", "the total covers all pages; for the next page, add --cursor %s", v.NextCursor)
 	return err
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -64,6 +65,37 @@ func TestOnlyATableCombinesAgentsUnasked(t *testing.T) {
 		var out strings.Builder
 		if err := cmd.Run(t.Context(), console{out: &out, err: &out}, cl); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("%+v: got %s and %v, want %s", cmd, out.String(), err, want)
+		}
+	}
+}
+
+func TestCostsByCustomer(t *testing.T) {
+	var asked url.Values
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		asked = r.URL.Query()
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(api.CostList{Costs: []api.Cost{{Customer: "=1+1"}, {Customer: "007"}, {}, {Remainder: true}}, CustomersSince: "2026-01-02"})
+	}))
+	defer s.Close()
+	cl, err := client.New(client.Config{URLs: []string{s.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	customer := []string{"customer"}
+	for cmd, want := range map[*budgetCostsCmd]string{
+		{By: customer}:            "CUSTOMER CALLS TOKENS-IN TOKENS-OUT MONEY =1+1 0 0 0 0.0000 007 0 0 0 0.0000 - 0 0 0 0.0000 (remainder) 0",
+		{By: customer, CSV: true}: "remainder '=1+1,0,0,0,0.0000,0,0,0,0,false '007,0,",
+		{CSV: true}:               "day,fleet,credential,model,agent,task,calls,",
+		{Customer: new("0")}:      "days before 2026-01-02 are no longer stored by customer",
+		{Customer: new("")}:       "",
+	} {
+		var out strings.Builder
+		err := cmd.Run(t.Context(), console{out: &out, err: &out}, cl)
+		if err != nil || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("%+v: got %s and %v, want %s", cmd, out.String(), err, want)
+		}
+		if asked.Has("customer") != (cmd.Customer != nil) {
+			t.Errorf("%+v: the request had %v, want a customer only with the flag", cmd, asked)
 		}
 	}
 }

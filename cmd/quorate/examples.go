@@ -230,7 +230,7 @@ var examples = map[string][]string{
 	"limit remove":      {"quorate limit remove export"},
 	"budget set":        {"quorate budget set models --credential anthropic --each --calls 60 --money 10", "quorate budget set prod --fleet prod --money-per-month 2000 --money-per-task 5"},
 	"budget list":       {"quorate budget list"},
-	"budget costs":      {"quorate budget costs --days 7 --by day,model", "quorate budget costs --by task --top 10", "quorate budget costs --from 2026-11-01 --to 2026-11-30 --csv"},
+	"budget costs":      {"quorate budget costs --days 7 --by day,model", "quorate budget costs --by task --top 10", "quorate budget costs --by customer --days 30", "quorate budget costs --from 2026-11-01 --to 2026-11-30 --csv"},
 	"budget charges":    {"quorate budget charges"},
 	"budget correct":    {"quorate budget correct openai gpt-5 --day 2026-11-30 --money 41.20 --reason 'as invoiced'"},
 	"budget adjust":     {"quorate budget adjust 1042 --money 0.06 --reason 'as invoiced'"},

@@ -59,6 +59,8 @@ type Charge struct {
 	TokensIn   uint64    `json:"tokens_in"`
 	TokensOut  uint64    `json:"tokens_out"`
 	Money      float64   `json:"money"`
+
+	Customer string `json:"customer,omitempty"`
 }
 
 // ChargeList is the response to GET /v1/charges.

@@ -12,13 +12,16 @@ type CostFilter struct {
 	Children   bool   `query:"children"` // with TaskID: include the task's descendants
 	From       string `query:"from"`     // first day, as YYYY-MM-DD in UTC
 	To         string `query:"to"`       // last day, inclusive
-	// By lists the dimensions of a row, separated by commas: day, fleet, credential, model, agent, task.
+	// By lists the dimensions of a row, separated by commas: day, fleet, credential, model, agent, task, customer.
 	// With deployment, AgentID is the deployment of the agents that have one.
 	// The default is [DefaultCostDimensions].
 	By     string `query:"by"`
 	Limit  int    `query:"limit"`  // 1..[MaxPage], 0 = [MaxPage]
 	Cursor string `query:"cursor"` // from the previous page
 	Top    int    `query:"top"`    // return the Top most expensive rows in one page; excludes Limit and Cursor
+
+	// Customer selects the calls of one customer. An empty name is an error, so that a missing ID cannot select all calls.
+	Customer *string `query:"customer"`
 }
 
 // DefaultCostDimensions is the default of [CostFilter].By.
@@ -40,7 +43,9 @@ type Cost struct {
 	MoneyExact string   `json:"money_exact,omitempty" doc:"money as an exact decimal"`
 	Estimated  CostPart `json:"estimated,omitzero" doc:"The part whose usage the origin did not report completely"`
 	Unpriced   CostPart `json:"unpriced,omitzero" doc:"The part whose model has no price"`
-	Remainder  bool     `json:"remainder,omitempty" doc:"The row sums older calls whose task or agent is no longer stored"`
+	Remainder  bool     `json:"remainder,omitempty" doc:"The row sums older calls whose task, agent or customer is no longer stored"`
+
+	Customer string `json:"customer,omitempty" doc:"Empty for the calls without a customer"`
 }
 
 // CostPart is a part of the calls and the money of a [Cost].
@@ -58,4 +63,6 @@ type CostList struct {
 	NextCursor  string `json:"next_cursor,omitempty"`
 	AgentsSince string `json:"agents_since,omitempty" doc:"Set if earlier days are no longer stored by agent. A filter by agent omits them"`
 	TasksSince  string `json:"tasks_since,omitempty" doc:"Set if earlier days are no longer stored by task. A filter by task omits them"`
+
+	CustomersSince string `json:"customers_since,omitempty" doc:"Set if earlier days are no longer stored by customer. A filter by customer omits them"`
 }

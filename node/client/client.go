@@ -379,6 +379,14 @@ func query(pairs ...string) url.Values {
 	return q
 }
 
+// withOptional adds a parameter to q unless value is nil. Unlike query, it also sends "" and "0".
+func withOptional(q url.Values, name string, value *string) url.Values {
+	if value != nil {
+		q.Set(name, *value)
+	}
+	return q
+}
+
 // reading adds consistency=stale to q if ctx comes from [api.WithStale].
 func reading(ctx context.Context, q url.Values) url.Values {
 	if api.IsStale(ctx) {

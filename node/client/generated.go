@@ -233,9 +233,9 @@ func (c *Client) CorrectCosts(ctx context.Context, in api.CostCorrection) (out a
 	return out, err
 }
 
-// Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.
+// Costs calls GET /v1/costs. List the cost of proxied calls by day, fleet, credential, model, agent, task or customer, with the total of all pages.
 func (c *Client) Costs(ctx context.Context, f api.CostFilter) (out api.CostList, err error) {
-	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)).Encode(), nil, &out)
+	err = c.call(ctx, requestTimeout, "GET", "/v1/costs"+"?"+withOptional(query("agent_id", f.AgentID, "task_id", f.TaskID, "fleet_id", f.FleetID, "days", strconv.Itoa(f.Days), "credential", f.Credential, "model", f.Model, "children", onlyTrue(f.Children), "from", f.From, "to", f.To, "by", f.By, "limit", strconv.Itoa(f.Limit), "cursor", f.Cursor, "top", strconv.Itoa(f.Top)), "customer", f.Customer).Encode(), nil, &out)
 	return out, err
 }
 

@@ -33,7 +33,7 @@ func (n *Credentials) Charges(ctx context.Context) (api.ChargeList, error) {
 		}
 		c := &x.Call
 		v := api.Charge{ID: strconv.FormatUint(x.ID, 10), State: "settled", At: spec.TimeOf(c.Millis), Credential: c.Credential, Model: c.Model,
-			FleetID: c.Fleet, AgentID: c.Agent, TokensIn: c.In, TokensOut: c.Out, Money: float64(c.Nano) / nano}
+			FleetID: c.Fleet, AgentID: c.Agent, Customer: c.Customer, TokensIn: c.In, TokensOut: c.Out, Money: float64(c.Nano) / nano}
 		if x.Pending != "" {
 			v.State = "pending"
 		} else if c.Estimated {

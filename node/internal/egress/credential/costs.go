@@ -21,11 +21,12 @@ import (
 
 const (
 	daySeconds     = 24 * 3600
-	costDimensions = "day, fleet, credential, model, agent, deployment, task"
+	costDimensions = "day, fleet, credential, model, agent, deployment, task, customer"
 )
 
 var dimensionNamed = map[string]control.CostDimensions{"day": control.CostByDay, "fleet": control.CostByFleet, "credential": control.CostByCredential,
-	"model": control.CostByModel, "agent": control.CostByAgent, "deployment": control.CostByAgent, "task": control.CostByTask}
+	"model": control.CostByModel, "agent": control.CostByAgent, "deployment": control.CostByAgent, "task": control.CostByTask,
+	"customer": control.CostByCustomer}
 
 // Costs returns one page of the costs of proxied calls. It reads the local replica, because a leader of an
 // earlier release would ignore the newer filters.
@@ -43,7 +44,7 @@ func (n *Credentials) Costs(ctx context.Context, f api.CostFilter) (api.CostList
 			return api.CostList{}, err
 		}
 	}
-	return n.readCosts(&q)
+	return n.readCosts(ctx, &q)
 }
 
 type costRequest struct {
@@ -68,10 +69,10 @@ func (n *Credentials) costsHere(ctx context.Context, f costRequest) (api.CostLis
 	if err := n.Barrier(ctx, spec.ControlShard); err != nil {
 		return api.CostList{}, err
 	}
-	return n.readCosts(&f)
+	return n.readCosts(ctx, &f)
 }
 
-func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
+func (n *Credentials) readCosts(ctx context.Context, f *costRequest) (api.CostList, error) {
 	q, err := f.query(uint32(n.LedgerMillis() / 1000 / daySeconds))
 	if err != nil {
 		return api.CostList{}, err
@@ -81,23 +82,38 @@ func (n *Credentials) readCosts(f *costRequest) (api.CostList, error) {
 	if err != nil {
 		return api.CostList{}, err
 	}
+	if q.Customer != "" || q.By&control.CostByCustomer != 0 {
+		if err := n.RequireFormat(ctx, ledger.Format9, "costs by customer"); err != nil {
+			return api.CostList{}, err
+		}
+	}
 	for {
 		var view *control.CostView
-		var agents, tasks, agentsNow, tasksNow uint32
+		var since, sinceNow firstCostDays
 		n.Control.View(func(c *control.Control) {
 			view = c.Costs()
-			agents, tasks = c.CostDetailSince()
+			since = firstCostDaysOf(c)
 		})
 		out, err := f.page(view, q, after)
 		if err != nil {
 			return out, problem.Internal(err)
 		}
-		n.Control.View(func(c *control.Control) { agentsNow, tasksNow = c.CostDetailSince() })
-		if agents == agentsNow && tasks == tasksNow { // otherwise a day has expired, and its rows may have been deleted during the read
-			out.AgentsSince, out.TasksSince = dayText(agents, agents > q.FromDay), dayText(tasks, tasks > q.FromDay)
+		n.Control.View(func(c *control.Control) { sinceNow = firstCostDaysOf(c) })
+		if since == sinceNow { // otherwise a day has expired, and its rows may have been deleted during the read
+			out.AgentsSince = dayText(since.agents, since.agents > q.FromDay)
+			out.TasksSince = dayText(since.tasks, since.tasks > q.FromDay)
+			out.CustomersSince = dayText(since.customers, since.customers > q.FromDay)
 			return out, nil
 		}
 	}
+}
+
+// firstCostDays has the first day of each breakdown, or 0 if none of its days has expired.
+type firstCostDays struct{ agents, tasks, customers uint32 }
+
+func firstCostDaysOf(c *control.Control) firstCostDays {
+	agents, tasks := c.CostDetailSince()
+	return firstCostDays{agents, tasks, c.CostCustomersSince()}
 }
 
 // query validates the filters.
@@ -120,6 +136,12 @@ func (f *costRequest) query(today uint32) (q control.CostQuery, err error) {
 		return q, problem.BadParameter.Errorf("children requires task_id").WithHint("name the parent task")
 	case f.Days > 0:
 		q.FromDay = uint32(max(int64(today)+1-int64(f.Days), 0))
+	}
+	if f.Customer != nil {
+		if e := spec.CheckCustomer("customer", *f.Customer); e != nil {
+			return q, e
+		}
+		q.Customer = *f.Customer
 	}
 	if f.TaskID != "" {
 		if q.Task, err = ledger.ParseTaskID(f.TaskID); err != nil || q.Task.IsZero() {
@@ -160,10 +182,13 @@ type costCursor struct {
 	Task  ledger.TaskID
 	Names [4][]byte // bytes, because JSON would alter invalid UTF-8
 	Rest  bool
+
+	Customer []byte `json:",omitempty"`
 }
 
 func cursorAt(by control.CostDimensions, k *control.CostKey) string {
-	b, _ := json.Marshal(costCursor{by, k.Day, k.Task, [4][]byte{[]byte(k.Fleet), []byte(k.Credential), []byte(k.Model), []byte(k.Agent)}, k.Remainder}) // plain fields
+	b, _ := json.Marshal(costCursor{by, k.Day, k.Task, [4][]byte{[]byte(k.Fleet), []byte(k.Credential), []byte(k.Model), []byte(k.Agent)}, k.Remainder,
+		[]byte(k.Customer)}) // plain fields
 	return base64.RawURLEncoding.EncodeToString(b)
 }
 
@@ -181,7 +206,8 @@ func (f *costRequest) position(by control.CostDimensions) (*control.CostKey, err
 	if b, err := base64.RawURLEncoding.DecodeString(f.Cursor); err != nil || json.Unmarshal(b, &c) != nil || c.By != by {
 		return nil, problem.BadParameter.Errorf("cursor is not from this list of costs").WithHint("pass next_cursor unchanged, with the same filters and the same value of by")
 	}
-	return &control.CostKey{Day: c.Day, Task: c.Task, Fleet: string(c.Names[0]), Credential: string(c.Names[1]), Model: string(c.Names[2]), Agent: string(c.Names[3]), Remainder: c.Rest}, nil
+	return &control.CostKey{Day: c.Day, Task: c.Task, Fleet: string(c.Names[0]), Credential: string(c.Names[1]), Model: string(c.Names[2]), Agent: string(c.Names[3]), Remainder: c.Rest,
+		Customer: string(c.Customer)}, nil
 }
 
 func (f *costRequest) page(view *control.CostView, q control.CostQuery, after *control.CostKey) (out api.CostList, err error) {
@@ -204,6 +230,7 @@ func (f *costRequest) page(view *control.CostView, q control.CostQuery, after *c
 	for i := range rows {
 		r, x := &rows[i], costToAPI(&rows[i].CostUsage)
 		x.Day, x.FleetID, x.Credential, x.Model, x.AgentID, x.Remainder = dayText(r.Day, q.By&control.CostByDay != 0), r.Fleet, r.Credential, r.Model, r.Agent, r.Remainder
+		x.Customer = r.Customer
 		if !r.Task.IsZero() {
 			x.TaskID = r.Task.String()
 		}

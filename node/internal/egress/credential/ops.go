@@ -38,7 +38,7 @@ var (
 		ops.Operate, ops.ClusterWide, ops.NoOutput((*Credentials).AdjustCharge), ops.Client("AdjustCharge"))
 	_ = ops.Declare(Ops, "correct_costs", "PUT /v1/costs", "Replace the cost of one day's calls to a model in the costs and budgets, with an audit record.",
 		ops.Operate, ops.ClusterWide, (*Credentials).CorrectCosts, ops.Client("CorrectCosts"))
-	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, fleet, credential, model, agent or task, with the total of all pages.",
+	CostsOp = ops.Declare(Ops, "list_costs", "GET /v1/costs", "List the cost of proxied calls by day, fleet, credential, model, agent, task or customer, with the total of all pages.",
 		ops.View, ops.InFleet("FleetID"), (*Credentials).Costs, ops.Client("Costs"))
 )
 

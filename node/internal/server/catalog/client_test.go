@@ -70,15 +70,24 @@ func clientMethod(t *testing.T, o *ops.Operation) string {
 		params, segment, body = fmt.Sprintf(", in %v", in), map[string]string{"name": "in.Name", "fleet": "in.FleetID"}[name], "in"
 	case inAPI(in) && o.In == nil:
 		params = fmt.Sprintf(", f %v", in)
+		var optional []ops.Parameter
 		for _, q := range o.Query {
 			f, _ := in.FieldByName(q.Field)
+			if f.Type == reflect.TypeFor[*string]() {
+				optional = append(optional, q)
+				continue
+			}
 			value, ok := map[string]string{"string": "f.%s", "int": "strconv.Itoa(f.%s)", "bool": "onlyTrue(f.%s)"}[f.Type.String()]
 			if !ok {
 				t.Fatalf("%s: parameter %s is a %v; write the client method by hand", o.Name, q.Name, f.Type)
 			}
 			query += fmt.Sprintf("%q, "+value+", ", q.Name, q.Field)
 		}
-		query = `+"?"+query(` + query + `).Encode()`
+		query = "query(" + query + ")"
+		for _, q := range optional {
+			query = fmt.Sprintf("withOptional(%s, %q, f.%s)", query, q.Name, q.Field)
+		}
+		query = `+"?"+` + query + ".Encode()"
 	default:
 		t.Fatalf("%s: the input %v is not plain; write the client method by hand", o.Name, in)
 	}
