@@ -36,7 +36,7 @@ func (f *fake) one() api.Task {
 	now := time.Now().Add(-time.Minute)
 	in, _ := json.Marshal(map[string]string{evil: evil + strings.Repeat("x", 10_000)})
 	return api.Task{TaskID: id, State: f.state, AgentID: evil, LastError: evil, StolenFrom: evil, CreatedAt: now, UpdatedAt: now, StartedAt: &now, AssignedAt: &now, Attempts: 2,
-		TaskSpec: api.TaskSpec{Action: evil, Target: evil, Description: strings.Repeat("W", 10_000), Input: in, SessionID: evil, FleetID: evil, IdempotencyKey: evil, Guarantee: "exactly_once"},
+		TaskSpec: api.TaskSpec{Action: evil, Target: evil, Description: strings.Repeat("W", 10_000), Input: in, SessionID: evil, Customer: evil, FleetID: evil, IdempotencyKey: evil, Guarantee: "exactly_once"},
 		TaskTxn:  api.TaskTxn{StepCount: len(f.steps()), SubmittedBy: evil, RequestDigest: "d1", ApproversNeeded: 2, Rule: evil, ApprovedBy: []api.Consent{{By: evil, At: now}}}}
 }
 
@@ -167,7 +167,7 @@ func open(f *fake, d ops.Authenticator) http.Handler {
 
 var everyPage = []string{"", "tasks", "tasks?state=all", "tasks/" + id, "tasks/" + id + "?scale=steps", "agents", "agents/a", "reservations", "cluster", "nothing", "signin",
 	"bulk?do=cancel", "bulk?do=dismiss", "tasks?state=dead_letters", "bulk?do=retry&state=failed", "tasks?session=s", "tasks?agnet=a",
-	"submit", "crew", "costs", "costs?by=task&days=7", "keys", "keys?capability=a:b&key=k", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
+	"submit", "crew", "costs", "costs?by=task&days=7", "costs?by=customer", "tasks?customer=c", "keys", "keys?capability=a:b&key=k", "schedules", "schedules/s", "tasks/" + id + "/steps/1", "tasks/" + id + "/steps/4", "tasks/" + id + "?find=" + url.QueryEscape("<script>")}
 
 var (
 	elements  = regexp.MustCompile(`(?i)<(script|img|iframe|object|embed|style|base)\b[^>]*>`)

@@ -80,7 +80,7 @@ const costRowsShown = 50
 // The choices on the costs page.
 var (
 	costPeriods    = []string{"7", "30", "90"}
-	costDimensions = []string{"model", "credential", "fleet", "agent", "task", "day"}
+	costDimensions = []string{"model", "credential", "fleet", "customer", "agent", "task", "day"}
 )
 
 type costReport struct {
@@ -143,7 +143,7 @@ func (v *visit) costPage() (*page, error) {
 }
 
 func lineOf(x api.Cost, by string) costLine {
-	l := costLine{cost: cost{Cost: x}, Name: cmp.Or(x.Model, x.Credential, x.FleetID, x.AgentID, x.TaskID, x.Day)} // only one is set
+	l := costLine{cost: cost{Cost: x}, Name: cmp.Or(x.Model, x.Credential, x.FleetID, x.AgentID, x.TaskID, x.Day, x.Customer)} // only one is set
 	switch {
 	case x.Remainder:
 		l.Name = "older calls, no longer stored by " + by
@@ -151,6 +151,8 @@ func lineOf(x api.Cost, by string) costLine {
 		l.Name = "no " + by
 	case by == "task":
 		l.Link = link("tasks/" + x.TaskID)
+	case by == "customer":
+		l.Link = link("tasks", "customer", x.Customer, "state", "all")
 	}
 	return l
 }

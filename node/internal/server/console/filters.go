@@ -12,11 +12,12 @@ import (
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/spec"
 )
 
 // filters lists the query parameters that select tasks. Users type them as name:value.
 var filters = []string{"search", "can", "action", "target", "key", "id", "error", "cause", "text", "since", "until", "finished_since", "finished_until",
-	"agent", "session", "fleet", "parent"}
+	"agent", "session", "customer", "fleet", "parent"}
 
 // timeBounds maps each filter that takes a time to its field of f.
 func timeBounds(f *api.TaskFilter) map[string]*time.Time {
@@ -32,6 +33,12 @@ func taskFilter(q url.Values) (api.TaskFilter, error) {
 	f.Target = cmp.Or(q.Get("target"), f.Target)
 	if f.Target == "*" {
 		f.Target = ""
+	}
+	if q.Has("customer") { // the page's links and forms would drop an empty one, and select every task
+		f.Customer = new(q.Get("customer"))
+		if e := spec.CheckCustomer("customer", *f.Customer); e != nil {
+			return f, e
+		}
 	}
 	for name, bound := range timeBounds(&f) {
 		*bound = parseTime(q.Get(name))
