@@ -422,6 +422,9 @@ type CredentialRemove = control.CredentialRemove
 // CredentialUpdate is [control.CredentialUpdate].
 type CredentialUpdate = control.CredentialUpdate
 
+// CustomerDiffers is [shard.CustomerDiffers].
+const CustomerDiffers = shard.CustomerDiffers
+
 // CutoffPut is [control.CutoffPut].
 type CutoffPut = control.CutoffPut
 

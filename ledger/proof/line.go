@@ -113,6 +113,7 @@ func (l *line) provenance(p ledger.Provenance) {
 	l.list("creators", p.Creators)
 	l.list("sponsors", p.Sponsors)
 	l.list("inherited_data_classes", p.Classes)
+	l.text("customer", p.Customer, false)
 }
 
 func (l *line) digest(name string, h *[32]byte) {

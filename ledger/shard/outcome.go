@@ -97,6 +97,8 @@ const (
 	Moved // the shard lacks the idempotency key, and another one owns it; see Fence
 
 	NeedsChoice // a keyed run might repeat an effect; BadState before format 7
+
+	CustomerDiffers // the key belongs to a task or keyed workflow of another customer; since format 9
 	codeEnd
 )
 
@@ -109,7 +111,7 @@ var codeNames = []string{"ok", "idempotency_key_reused", "not_found", "stale_lea
 	"in_line", "reserved", "circular_wait", "too_many_reservations", "mailbox_full", "not_judged",
 	"not_the_verifier",
 	"step_differs", "step_too_large", "too_many_steps", "task_finished", "already_answered", "is_question", "not_owner", "key_moved",
-	"retry_needs_choice"}
+	"retry_needs_choice", "customer_differs"}
 
 // String returns the stable name used in errors and records.
 func (c Code) String() string { return enum.Name(codeNames, uint8(c)) }

@@ -30,10 +30,11 @@ func (t *Tasks) relate(e *entry, r *shard.Record) {
 	}
 }
 
-// related returns flagRelated if the spec has a session or a parent.
+// related returns flagRelated if the spec has a session, a parent, an ancestor or a customer.
 func (v *specView) related() entryFlags {
 	_, ancestors := splitProvenance(v.provenance)
-	if len(v.session) > 0 || !v.parent.IsZero() || len(ancestors) > 0 {
+	descends := !v.parent.IsZero() || len(ancestors) > 0
+	if descends || len(v.session) > 0 || len(v.customer()) > 0 {
 		return flagRelated
 	}
 	return 0

@@ -110,6 +110,10 @@ var commands = [256]commandInfo{
 	// Revisions
 	227: onTasks[SetRevision](shard.Format9),
 
+	// Customers
+	36: onTasks[RecallForCustomer](shard.Format9),
+	39: onTasks[SagaForCustomer](shard.Format9),
+
 	// Locks in workflows
 	218: onTasks[LendReservation](shard.Format6),
 	224: onTasks[MarkBlock](shard.Format6),

@@ -1100,6 +1100,70 @@ func (c *SetRevision) read(r *wire.Reader) {
 	c.Revision = r.Uint32()
 }
 
+const kindRecallForCustomer wire.Kind = 36
+
+func (*RecallForCustomer) CommandKind() wire.Kind { return kindRecallForCustomer }
+
+// Append implements Command.
+func (c *RecallForCustomer) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = wire.AppendString(dst, c.Recall.Fleet)
+	dst = wire.AppendString(dst, c.Recall.Key)
+	dst = append(dst, c.Recall.RequestHash[:]...)
+	dst = wire.AppendString(dst, c.Recall.Agent)
+	dst = wire.AppendString(dst, c.Recall.Node)
+	dst = wire.AppendString(dst, c.Recall.Instance)
+	dst = wire.AppendString(dst, c.Customer)
+	return dst
+}
+
+func (c *RecallForCustomer) read(r *wire.Reader) {
+	c.Recall.Fleet = r.Str()
+	c.Recall.Key = r.Str()
+	r.Fixed(c.Recall.RequestHash[:])
+	c.Recall.Agent = r.Str()
+	c.Recall.Node = r.Str()
+	c.Recall.Instance = r.Str()
+	c.Customer = r.Str()
+}
+
+const kindSagaForCustomer wire.Kind = 39
+
+func (*SagaForCustomer) CommandKind() wire.Kind { return kindSagaForCustomer }
+
+// Append implements Command.
+func (c *SagaForCustomer) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.Saga.ID[:]...)
+	dst = wire.AppendString(dst, c.Saga.Fleet)
+	dst = wire.AppendString(dst, c.Saga.Session)
+	dst = wire.AppendUint(dst, uint64(len(c.Saga.Steps)))
+	for i := range c.Saga.Steps {
+		dst = append(dst, c.Saga.Steps[i][:]...)
+	}
+	dst = wire.AppendString(dst, c.Saga.By)
+	dst = wire.AppendString(dst, c.Saga.Reason)
+	dst = append(dst, c.Saga.Cause[:]...)
+	dst = wire.AppendString(dst, c.Customer)
+	return dst
+}
+
+func (c *SagaForCustomer) read(r *wire.Reader) {
+	r.Fixed(c.Saga.ID[:])
+	c.Saga.Fleet = r.Str()
+	c.Saga.Session = r.Str()
+	if n := r.Count(16); n > 0 {
+		c.Saga.Steps = make([]shard.TaskID, n)
+	}
+	for i := range c.Saga.Steps {
+		r.Fixed(c.Saga.Steps[i][:])
+	}
+	c.Saga.By = r.Str()
+	c.Saga.Reason = r.Text()
+	r.Fixed(c.Saga.Cause[:])
+	c.Customer = r.Str()
+}
+
 const kindLendReservation wire.Kind = 218
 
 func (*LendReservation) CommandKind() wire.Kind { return kindLendReservation }

@@ -116,7 +116,7 @@ func (t *Tasks) provenanceOfTombstone(encoded []byte) []byte {
 		return nil
 	}
 	p := shard.DecodeProvenance(encoded)
-	kept := shard.Provenance{CopyOf: copyOriginOf(&p)}
+	kept := shard.Provenance{CopyOf: copyOriginOf(&p), Customer: p.Customer}
 	return kept.Encode()
 }
 

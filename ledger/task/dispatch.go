@@ -90,7 +90,9 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 	case *Lease:
 		return t.lease(c)
 	case *Recall:
-		return t.recall(c)
+		return t.recall(c, "")
+	case *RecallForCustomer:
+		return t.recall(&c.Recall, c.Customer)
 	case *Release:
 		return t.release(c)
 	case *Interrupt:
@@ -150,7 +152,9 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 	case *Rollback:
 		return t.rollback(c)
 	case *Saga:
-		return t.saga(c)
+		return t.saga(c, "")
+	case *SagaForCustomer:
+		return t.saga(&c.Saga, c.Customer)
 	case *StepEnded:
 		return t.stepEnded(c.Saga, c.Step, c.State, c.Stuck)
 	case *Watch:

@@ -75,7 +75,10 @@ func (t *Tasks) keySend(c *KeySend) shard.Outcome {
 	if k.receipts > 0 {
 		earlier = mustRead(t.keyedRows.receipt(receiptRow))
 	}
+	customer := run.Spec.Customer()
 	switch {
+	case t.refusesMessage(k, earlier, customer):
+		return foreignKey
 	case earlier != nil && earlier.sum != 0 && earlier.sum != c.checksum():
 		return shard.Outcome{Code: shard.KeyReused, ID: cmp.Or(earlier.owner, k.open), Detail: id.String()}
 	case earlier != nil:
@@ -86,7 +89,7 @@ func (t *Tasks) keySend(c *KeySend) shard.Outcome {
 		return shard.Outcome{Code: shard.MailboxFull, ID: k.open, Detail: fmt.Sprintf("the key has %d unread messages of %d bytes; the limits are %d and %d",
 			len(k.mailbox), k.mailboxBytes(), MaxKeyMessages, MaxKeyMailboxBytes)}
 	}
-	t.useKey(k, c.KeyRef)
+	t.useKey(k, c.KeyRef, customer)
 	k.ttl = c.StateTTLMillis
 	k.sent++
 	k.receipts++
@@ -116,13 +119,15 @@ func (t *Tasks) recordKey(k *keyHead, r shard.Record) {
 	t.journal.Write(&r)
 }
 
-// useKey prepares a key for a run. The lifetime of its state counts only while it is idle.
-func (t *Tasks) useKey(k *keyHead, ref KeyRef) {
+// useKey prepares a key for a run of a customer, which may be empty. The lifetime of its state counts only while it is idle.
+func (t *Tasks) useKey(k *keyHead, ref KeyRef, customer string) {
+	customer = cmp.Or(k.currentCustomer(t.now), customer)
 	if k.expired(t.now) {
 		t.expireKey(k)
 	}
 	t.keyedRows.setExpiry(k, 0)
 	k.KeyRef = ref
+	k.customer = customer
 }
 
 func (t *Tasks) expireKey(k *keyHead) {

@@ -52,6 +52,11 @@ func (r *keyRepairs) addRun(e *entry) {
 	if k.Key == "" {
 		k.KeyRef = e.keyRef()
 	}
+	if e.openRun() || e.queuedRun() {
+		k.customer = cmp.Or(e.customer(), k.customer)
+	} else if !k.busy() { // the latest run has written the state
+		k.customer = e.customer()
+	}
 	if e.openRun() {
 		k.open = e.id
 	}
@@ -78,6 +83,9 @@ func (r *keyRepairs) addRow(key, value []byte) error {
 		m, err := decodeKeyMessage(value)
 		x.messages[id] = m.unread()
 		x.head.KeyRef = m.KeyRef
+		if run, _ := decodeRun(m.Task); run != nil {
+			x.head.customer = cmp.Or(run.Spec.Customer(), x.head.customer)
+		}
 		x.head.ttl = m.StateTTLMillis
 		x.head.sent = max(x.head.sent, m.number)
 		return err
@@ -193,6 +201,7 @@ func (p *repair) rebuildHead(x *keyRepair) {
 	if old.exists {
 		k.KeyRef, k.last, k.sent = old.KeyRef, old.last, old.sent
 		k.classes, k.salt = old.classes, old.salt
+		k.customer = old.customer
 		k.ttl, k.expires = old.ttl, old.expires
 		k.updated, k.revision = old.updated, old.revision
 	}

@@ -90,6 +90,8 @@ type keyHead struct {
 	classes []string // the data classes of the state
 	salt    [16]byte // for the runs that inherit them
 
+	customer string // see currentCustomer; stored only if it is set, since format 9
+
 	// These fields are not stored.
 	hash        KeyHash
 	exists      bool
@@ -126,6 +128,9 @@ func (k *keyHead) append(dst []byte) []byte {
 		dst = append(wire.AppendBool(wire.AppendBool(dst, m.ownRun), m.started), m.id[:]...)
 		dst = wire.AppendStrings(dst, m.classes)
 	}
+	if k.customer != "" {
+		dst = wire.AppendString(dst, k.customer)
+	}
 	return dst
 }
 
@@ -145,6 +150,9 @@ func decodeKeyHead(hash KeyHash, b []byte) (*keyHead, error) {
 		k.mailbox[i] = unreadMessage{name: r.Text(), number: r.Uint(), bytes: r.Int(), ownRun: r.Bool(), started: r.Bool()}
 		r.Fixed(k.mailbox[i].id[:])
 		k.mailbox[i].classes = wire.ReadStrings(&r)
+	}
+	if len(r.Rest()) > 0 {
+		k.customer = r.Text()
 	}
 	k.counted = k.storedBytes()
 	k.countedRows = k.rowCounts()
@@ -390,6 +398,7 @@ func (kr *keyedRows) clear(k *keyHead) {
 	}
 	k.valueBytes = 0
 	k.Key = ""
+	k.customer = ""
 	k.last = shard.TaskID{}
 }
 

@@ -125,6 +125,7 @@ func (t *Tasks) newRun(k *keyHead, m *keyMessage, id shard.TaskID, input []byte)
 	c, declared := decodeRun(m.Task)
 	s := &c.Spec
 	s.Input = input
+	k.giveCustomer(s)
 	spec := s.Append(nil)
 	var v specView
 	v.read(new(wire.NewReader(spec)))
@@ -159,7 +160,7 @@ func (t *Tasks) admitRun(e *entry, to shard.State) shard.State {
 		return shard.StateSubmitted
 	}
 	k := t.keyOf(e)
-	t.useKey(k, e.keyRef())
+	t.useKey(k, e.keyRef(), e.customer())
 	if k.open.IsZero() {
 		t.reopenRun(k, e)
 		return to

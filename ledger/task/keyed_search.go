@@ -24,8 +24,9 @@ func (s *Search) SelectsMessages() bool {
 	return waits && !needsIdentity && !needsFailure
 }
 
-func (s *Search) selectsMessage(m *keyMessage) bool {
+func (s *Search) selectsMessage(k *keyHead, m *keyMessage) bool {
 	run, _ := decodeRun(m.Task)
+	k.giveCustomer(&run.Spec)
 	waits := s.selectsState(shard.StateSubmitted) || s.selectsState(shard.StateReady)
 	if run.Terms.Approvers > 0 {
 		waits = s.selectsState(shard.StateAwaitingApproval)
@@ -40,7 +41,8 @@ func (s *Search) selectsSpec(spec *Spec, createdMillis int64) bool {
 	case s.Action != "" && !ActionCovers(s.Action, spec.Action):
 	case s.Target != "" && s.Target != spec.Target:
 	case s.Session != "" && s.Session != spec.Session:
-	case !s.Parent.IsZero() && s.Parent != spec.Parent:
+	case !s.Parent.IsZero() && s.Parent != spec.Parent, s.NoParent && !spec.Parent.IsZero():
+	case s.Customer != "" && s.Customer != spec.Customer():
 	case s.Name != "" && s.Name != spec.Session && !(&matcher{Search: s}).namesCapability(spec.Action, spec.Target):
 	case s.Text != nil && !s.Text(nil, []byte(spec.Description)):
 	default:
@@ -104,7 +106,7 @@ func (t *Tasks) appendMessages(found []FoundMessage, k *keyHead, s *Search, byMi
 		if err != nil {
 			return nil, err
 		}
-		if m != nil && m.millis <= byMillis && s.selectsMessage(m) {
+		if m != nil && m.millis <= byMillis && s.selectsMessage(k, m) {
 			found = append(found, candidate)
 		}
 	}

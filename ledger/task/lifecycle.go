@@ -144,6 +144,9 @@ func (t *Tasks) submit(r *wire.Reader) shard.Outcome {
 	if len(v.key) > 0 {
 		key = wire.KeyHash(v.fleet, v.key)
 		if e := t.findByKeyOrID(v.fleet, v.key, &key); e != nil {
+			if e.isForeignTo(v.customer()) {
+				return foreignTask
+			}
 			return replay(e, &request)
 		}
 		if t.moved(v.fleet, v.key) {
@@ -224,6 +227,11 @@ func (t *Tasks) validateSpec(id shard.TaskID, v *specView) shard.Outcome {
 	}
 	if bad != "" {
 		return shard.Outcome{Code: shard.Invalid, ID: id, Detail: bad}
+	}
+	if customer := v.customer(); len(customer) > 0 {
+		if o := t.validateCustomer(id, len(customer)); o.Code != shard.OK {
+			return o
+		}
 	}
 	if v.flags&specHasAffinity != 0 {
 		return t.validateAffinity(id, v)
@@ -543,6 +551,8 @@ func (t *Tasks) retry(c *Retry, fromStep uint32) shard.Outcome {
 		return e.outcome(shard.BadState, false)
 	case e.keyed() && len(t.keyOf(e).queued) >= MaxQueuedRuns:
 		return e.rejectStep(shard.MailboxFull, "%d retried runs wait for its key, which is the limit", MaxQueuedRuns)
+	case e.keyed() && customersDiffer(e.customer(), t.keyOf(e).currentCustomer(t.now)): // it would get that customer's state
+		return foreignKey
 	}
 	choice := t.chooseOnNewState(e)
 	if choice == RefuseOnNewState && mustRead(t.hasNewState(e, t.now)) {

@@ -298,7 +298,7 @@ func (s *scan) stub(x *stub) {
 	switch q := s.q; {
 	case !q.maySelect(x):
 	case s.filter != nil && !s.filter.stub(x):
-	case s.count != nil && cmp.Or(q.Action, q.Target, q.Agent, q.Session) == "" && q.Parent.IsZero():
+	case s.count != nil && cmp.Or(q.Action, q.Target, q.Agent, q.Session, q.Customer) == "" && q.Parent.IsZero():
 		s.count(x.shared.Fleet, x.shared.State)
 	default:
 		s.paged = append(s.paged, x.ID)
@@ -312,7 +312,8 @@ func (q *Query) maySelect(x *stub) bool {
 	switch {
 	case !q.selectsState(b.State), q.Fleet != "" && q.Fleet != b.Fleet:
 	case !strings.HasPrefix(b.Capability, q.Action), !strings.HasSuffix(b.Capability, q.Target):
-	case q.Agent != "" && uint8(nameTag(q.Agent)) != x.agent, q.Session != "" && nameTag(q.Session) != x.session:
+	case q.Agent != "" && !x.mayHaveAgent(q.Agent), q.Session != "" && nameTag(q.Session) != x.session:
+	case q.Customer != "" && !x.mayHaveCustomer(q.Customer), q.NoParent && x.has(traitParent):
 	case !q.Parent.IsZero() && (!x.has(traitParent) || !b.Parent.IsZero() && b.Parent != q.Parent): // a hook's brief has no parent
 	default:
 		return q.Ready == nil || b.State != shard.StateReady || q.Ready(&x.ID)
@@ -350,7 +351,7 @@ func (q *Query) selects(e *entry) bool {
 		q.Ready != nil && e.state == shard.StateReady && !q.Ready(&e.id) {
 		return false
 	}
-	if q.Session == "" && q.Parent.IsZero() {
+	if bySpec := q.Session != "" || q.Customer != "" || q.NoParent; !bySpec && q.Parent.IsZero() {
 		return true
 	}
 	var v specView
@@ -360,6 +361,12 @@ func (q *Query) selects(e *entry) bool {
 }
 
 func (q *Query) selectsRelatives(v *specView) bool {
+	if q.NoParent && !v.parent.IsZero() {
+		return false
+	}
+	if q.Customer != "" && q.Customer != string(v.customer()) {
+		return false
+	}
 	return (q.Session == "" || q.Session == string(v.session)) && (q.Parent.IsZero() || q.Parent == v.parent)
 }
 

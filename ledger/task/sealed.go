@@ -141,6 +141,9 @@ func (t *Tasks) PeekOffer(id *shard.TaskID, into *Task) bool {
 	s.Key, s.Session, s.Description, s.Input, s.Context = string(v.key), string(v.session), string(v.description), nilIfEmpty(v.input), nilIfEmpty(v.context)
 	s.Priority, s.Guarantee, s.LeaseMillis, s.DeadlineMillis, s.Parent = v.priority, v.guarantee, v.lease, e.deadline, v.parent
 	s.Affinity = string(v.affinity)
+	if e.flags&flagRelated != 0 {
+		s.Provenance = provenanceOfCustomer(string(v.customer()))
+	}
 	t.attachFields(into, e.stored, PayloadInput|PayloadContext)
 	return true
 }

@@ -12,6 +12,8 @@ import (
 // Search selects tasks for [Tasks.Find]. A task must meet every condition; zero fields match all.
 type Search struct {
 	Fleet, Action, Target, Agent, Session string
+	Customer                              string
+	NoParent                              bool // only tasks without a parent
 	States                                []shard.State
 	Parent                                shard.TaskID
 	Key                                   string   // idempotency key, in any fleet
@@ -188,7 +190,7 @@ func (m *matcher) stub(x *stub) bool {
 	s := openStatus(b.State, x.has(traitError))
 	switch {
 	case !m.selectsStatus(s), !m.SelectsFleet(b.Fleet), !m.Created.has(b.CreatedMillis):
-	case m.Agent != "" && uint8(nameTag(m.Agent)) != x.agent:
+	case m.Agent != "" && !x.mayHaveAgent(m.Agent):
 	case m.IDSuffix != "" && !idHasSuffix(b.ID, m.IDSuffix):
 	case m.Name != "" && !m.mayName(x):
 	case m.countsByClass() && m.Action == "" && m.Target == "":
@@ -201,15 +203,14 @@ func (m *matcher) stub(x *stub) bool {
 }
 
 func (m *matcher) mayName(x *stub) bool {
-	tag := nameTag(m.Name)
-	related := tag == x.session || uint8(tag) == x.agent
+	related := nameTag(m.Name) == x.session || x.mayHaveAgent(m.Name)
 	part, _, _ := strings.Cut(m.Name, ":")
 	return related || m.namesID(x.ID) || strings.Contains(x.shared.Capability, part)
 }
 
 // countsByClass reports whether the search is a count that depends only on a task's class, status and times.
 func (s *Search) countsByClass() bool {
-	named := len(s.Agent)+len(s.Session)+len(s.IDSuffix)+len(s.Name) > 0 || !s.Parent.IsZero()
+	named := len(s.Agent)+len(s.Session)+len(s.Customer)+len(s.IDSuffix)+len(s.Name) > 0 || !s.Parent.IsZero() || s.NoParent
 	return s.Count != nil && s.Text == nil && !named
 }
 

@@ -52,7 +52,8 @@ type finder struct {
 }
 
 func (f *finder) plan() {
-	f.query = Query{Peek: true, Fleet: f.Fleet, Action: f.Action, Target: f.Target, Session: f.Session, Parent: f.Parent}
+	f.query = Query{Peek: true, Fleet: f.Fleet, Action: f.Action, Target: f.Target, Session: f.Session, Parent: f.Parent,
+		Customer: f.Customer, NoParent: f.NoParent}
 	f.onlyFailures = true
 	for s := shard.State(1); s < shard.State(shard.NumStates); s++ {
 		widest := openStatus(s, true)
@@ -69,6 +70,11 @@ func (f *finder) plan() {
 	}
 	if !f.Parent.IsZero() {
 		f.required = append(f.required, nameParent.ofBytes(f.Parent[:]))
+	}
+	if f.Customer != "" && f.NoParent {
+		f.required = append(f.required, nameCustomerWithoutParent.of(f.Customer))
+	} else if f.Customer != "" {
+		f.required = append(f.required, nameCustomer.of(f.Customer))
 	}
 	if f.IDSuffix != "" {
 		id, _ := parseIDSuffix(f.IDSuffix) // an invalid suffix matches no task in any block

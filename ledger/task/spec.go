@@ -236,6 +236,9 @@ func (s *Spec) hasAffinity() bool { return s.Affinity != "" || s.AffinityWaitMil
 // Format returns the oldest ledger format that accepts the spec. Builds that predate that format
 // cannot decode the spec, so it must not be proposed until the cluster has adopted the format.
 func (s *Spec) Format() uint8 {
+	if len(customerIn(s.Provenance)) > 0 {
+		return shard.Format9
+	}
 	if s.Retry.hasOutageTerms() {
 		return shard.Format6
 	}

@@ -63,7 +63,7 @@ const (
 	flagKeyRow                                 // has an idempotency key row
 	flagUnused                                 // the slot is free
 	flagEvicted                                // hidden; the next checkpoint deletes its rows
-	flagRelated                                // the spec has a session or a parent
+	flagRelated                                // see specView.related
 	flagPacked                                 // spec and result share an allocation with other tasks
 	flagSessionGap                             // see MarkSessionGap
 	flagRemoteDependent                        // see Task.RemoteDependent

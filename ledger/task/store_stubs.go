@@ -15,7 +15,7 @@ type stub struct {
 	PackedBrief
 	waiting uint32 // entry.waiting
 	session uint16 // see nameTag
-	agent   uint8  // likewise
+	agent   uint8  // see agentTag
 	traits  traits
 }
 
@@ -39,6 +39,38 @@ func nameTag[T string | []byte](name T) uint16 {
 		return 0
 	}
 	return uint16(wire.HashBytes(0, []byte(name))>>48) | 1
+}
+
+// A stub has no room for a third tag, so the customer shares the byte of the agent, which most waiting tasks lack.
+// Without a customer, the byte is the agent's nameTag: odd, or 0. With one, it is even and has these parts.
+const (
+	tagHasAgent  = 1 << 1
+	customerTags = 63 // the upper six bits are never 0
+)
+
+func customerTag[T string | []byte](customer T) uint8 {
+	return uint8(1+nameTag(customer)>>1%customerTags) << 2
+}
+
+func agentTag(agent string, customer []byte) uint8 {
+	switch {
+	case len(customer) == 0:
+		return uint8(nameTag(agent))
+	case agent == "":
+		return customerTag(customer)
+	}
+	return customerTag(customer) | tagHasAgent
+}
+
+func (s *stub) mayHaveAgent(agent string) bool {
+	if s.agent&1 == 0 {
+		return s.agent&tagHasAgent != 0
+	}
+	return s.agent == uint8(nameTag(agent))
+}
+
+func (s *stub) mayHaveCustomer(customer string) bool {
+	return s.agent&^tagHasAgent == customerTag(customer)
 }
 
 func (s *stub) has(t traits) bool { return s.traits&t != 0 }
@@ -107,7 +139,7 @@ func (x *stubIndex) find(id shard.TaskID) *stub {
 // add inserts the stub of a task that has none. v is its decoded spec.
 func (x *stubIndex) add(e *entry, v *specView, hasError bool) {
 	packed, allocated := x.packer.Pack(e.brief())
-	s := stub{PackedBrief: packed, waiting: e.waiting, session: nameTag(v.session), agent: uint8(nameTag(e.agent))}
+	s := stub{PackedBrief: packed, waiting: e.waiting, session: nameTag(v.session), agent: agentTag(e.agent, v.customer())}
 	s.set(traitTxn, e.x != nil)
 	s.set(traitParent, !v.parent.IsZero())
 	s.set(traitLinked, e.linked())

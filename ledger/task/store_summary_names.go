@@ -39,6 +39,8 @@ const (
 	nameParent
 	nameShortID
 	nameDependency
+	nameCustomer
+	nameCustomerWithoutParent // a customer's few runs may have descendants in every block
 )
 
 func fingerprintOf(hash uint64) fingerprint { return max(uint32(hash>>32)&^slotBlock, slotBlock+1) }
@@ -86,7 +88,7 @@ func (n *nameTable) addIdentity(block int, e *entry, key *classKey) {
 	}
 }
 
-// addRelations adds a task's agent, session, parent and dependencies.
+// addRelations adds a task's agent, session, customer, parent and dependencies.
 func (n *nameTable) addRelations(block int, e *entry) (hasDependencies bool) {
 	if e.agent != "" {
 		n.add(nameAgent.of(e.agent), block)
@@ -102,6 +104,12 @@ func (n *nameTable) addRelations(block int, e *entry) (hasDependencies bool) {
 	}
 	if !v.parent.IsZero() {
 		n.add(nameParent.ofBytes(v.parent[:]), block)
+	}
+	if customer := v.customer(); len(customer) > 0 {
+		n.add(nameCustomer.ofBytes(customer), block)
+		if v.parent.IsZero() {
+			n.add(nameCustomerWithoutParent.ofBytes(customer), block)
+		}
 	}
 	for id := range slices.Chunk(v.after, len(shard.TaskID{})) {
 		n.add(nameDependency.ofBytes(id), block)

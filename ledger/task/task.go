@@ -147,6 +147,8 @@ type Rejection struct {
 // Query selects tasks; zero fields match all.
 type Query struct {
 	Fleet, Action, Target, Agent, Session string
+	Customer                              string
+	NoParent                              bool // only tasks without a parent
 	States                                []shard.State
 	Parent                                shard.TaskID
 	After                                 shard.TaskID             // exclusive

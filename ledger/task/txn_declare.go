@@ -141,6 +141,9 @@ func (t *Tasks) declare(r *wire.Reader) shard.Outcome {
 		return o
 	}
 	if known := t.findDeclared(&c, &v); known != nil {
+		if known.isForeignTo(v.customer()) {
+			return foreignTask
+		}
 		return t.replayDeclaration(known.id, &c)
 	}
 	if t.moved(v.fleet, v.key) {
@@ -447,7 +450,7 @@ type Recall struct {
 	Agent, Node, Instance string // as in Declare, for self-performed tasks
 }
 
-func (t *Tasks) recall(c *Recall) shard.Outcome {
+func (t *Tasks) recall(c *Recall, customer string) shard.Outcome {
 	if c.Key == "" || len(c.Key) > wire.MaxKeyBytes || max(len(c.Fleet), len(c.Agent), len(c.Node), len(c.Instance)) > wire.MaxNameBytes {
 		return shard.Outcome{Code: shard.Invalid, Detail: "the key is missing, or a name is too long"}
 	}
@@ -459,6 +462,9 @@ func (t *Tasks) recall(c *Recall) shard.Outcome {
 	}
 	if e == nil {
 		return shard.Outcome{Code: shard.NotFound}
+	}
+	if e.isForeignTo([]byte(customer)) {
+		return foreignTask
 	}
 	return t.replayDeclaration(e.id, &Declare{RequestHash: c.RequestHash, Agent: c.Agent, Node: c.Node, Instance: c.Instance})
 }

@@ -151,20 +151,23 @@ func (t *Tasks) dependency(id, on shard.TaskID, state shard.State) shard.Outcome
 }
 
 // saga starts a session rollback.
-func (t *Tasks) saga(c *Saga) shard.Outcome {
+func (t *Tasks) saga(c *Saga, customer string) shard.Outcome {
 	if c.ID.Shard() != t.shard || c.Fleet == "" || c.By == "" || len(c.Steps) > MaxSteps ||
 		max(len(c.Fleet), len(c.Session), len(c.By)) > wire.MaxNameBytes || len(c.Reason) > wire.MaxDescriptionBytes {
 		return shard.Outcome{Code: shard.Invalid, ID: c.ID, Detail: "a saga requires a fleet and a caller name, and must not exceed the step and size limits"}
+	}
+	if o := t.validateCustomer(c.ID, len(customer)); o.Code != shard.OK {
+		return o
 	}
 	if _, e := t.find(c.ID); e != nil {
 		return e.outcome(shard.OK, true)
 	}
 	s := Spec{Fleet: c.Fleet, Action: "rollback", Target: "session", Session: c.Session, Description: c.Reason, Priority: PriorityHigh,
-		Guarantee: shard.AtLeastOnce, LeaseMillis: 60_000, SubmittedBy: c.By, Parent: c.Cause}
+		Guarantee: shard.AtLeastOnce, LeaseMillis: 60_000, SubmittedBy: c.By, Parent: c.Cause, Provenance: provenanceOfCustomer(customer)}
 	fresh := entry{id: c.ID, class: t.names.class([]byte(s.Fleet), []byte(s.Action), []byte(s.Target)), spec: s.Append(nil),
 		request: RequestHash(&s), created: t.now, leaseMs: s.LeaseMillis, priority: s.Priority, guarantee: s.Guarantee,
 		x: &Txn{Role: RoleSaga, Steps: c.Steps}}
-	if c.Session != "" || !c.Cause.IsZero() {
+	if c.Session != "" || customer != "" || !c.Cause.IsZero() {
 		fresh.flags = flagRelated
 	}
 	i, e := t.keep(&fresh)

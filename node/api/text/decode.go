@@ -43,7 +43,7 @@ func decode(b []byte, v any, strict bool) *api.Error {
 	if rest := bytes.Trim(b[d.InputOffset():], " \t\r\n"); len(rest) > 0 {
 		return errBad("malformed_json", "unexpected data after the JSON value: %s", Excerpt(rest))
 	}
-	return nil
+	return checkCustomers(b, reflect.TypeOf(v))
 }
 
 func errFault(f *Fault) *api.Error { return errBad("malformed_json", "at %v", f) }

@@ -52,7 +52,7 @@ func specOf(t *pb.TaskSpec) api.TaskSpec {
 		Verify: t.Verify, Approval: t.Approval, Compliance: t.Compliance, CreatorTaskID: t.CreatorTaskId,
 		SessionID: t.SessionId, ParentTaskID: t.ParentTaskId,
 		Snapshot: t.Snapshot, OnDependencyFailure: t.OnDependencyFailure, Traceparent: t.Traceparent, Tracestate: t.Tracestate, Gate: t.Gate, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
-		Affinity: t.Affinity, AffinityWaitSeconds: t.AffinityWaitSeconds}
+		Affinity: t.Affinity, AffinityWaitSeconds: t.AffinityWaitSeconds, Customer: t.Customer}
 	if l := t.Limit; l != nil {
 		s.Limit = &api.TaskLimit{Name: l.Name, Key: l.Key}
 	}
@@ -73,7 +73,7 @@ func messageOf(s *api.TaskSpec) *pb.TaskSpec {
 		Verify: s.Verify, Approval: s.Approval, Compliance: s.Compliance, CreatorTaskId: s.CreatorTaskID,
 		SessionId: s.SessionID, ParentTaskId: s.ParentTaskID,
 		Snapshot: s.Snapshot, OnDependencyFailure: s.OnDependencyFailure, Traceparent: validUTF8(s.Traceparent), Tracestate: validUTF8(s.Tracestate), Gate: s.Gate, AttemptTimeoutSeconds: s.AttemptTimeoutSeconds,
-		Affinity: s.Affinity, AffinityWaitSeconds: s.AffinityWaitSeconds}
+		Affinity: s.Affinity, AffinityWaitSeconds: s.AffinityWaitSeconds, Customer: s.Customer}
 	if l := s.Limit; l != nil {
 		t.Limit = &pb.TaskLimit{Name: l.Name, Key: l.Key}
 	}
@@ -139,7 +139,7 @@ func taskOf(l *api.Lease) *pb.Task {
 		Input: l.Input, Context: l.Context, Priority: l.Priority, Guarantee: l.Guarantee, Attempt: int32(l.Attempt), LeaseSeconds: l.LeaseSeconds,
 		SessionId: validUTF8(l.SessionID), ParentTaskId: l.ParentTaskID, IdempotencyKey: validUTF8(l.IdempotencyKey), Deadline: stamp(l.Deadline), Traceparent: l.Traceparent, Tracestate: l.Tracestate,
 		AttemptTimeoutSeconds: l.AttemptTimeoutSeconds, Affinity: validUTF8(l.Affinity), LedgerFormat: int32(l.LedgerFormat),
-		LeaseExpiresUnixMicros: unixMicros(l.ExpiresAt)}
+		LeaseExpiresUnixMicros: unixMicros(l.ExpiresAt), Customer: validUTF8(l.Customer)}
 	if c := l.Checkpoint; c != nil {
 		t.Checkpoint = &pb.Checkpoint{Version: c.Version, State: c.State, AgentId: validUTF8(c.AgentID), Epoch: c.Epoch, SavedAt: stamp(c.SavedAt)}
 	}
@@ -158,7 +158,7 @@ func leaseOf(t *pb.Task) api.Lease {
 		Input: t.Input, Context: t.Context, Priority: t.Priority, Guarantee: t.Guarantee, Attempt: int(t.Attempt), LeaseSeconds: t.LeaseSeconds,
 		IdempotencyKey: t.IdempotencyKey, SessionID: t.SessionId, ParentTaskID: t.ParentTaskId, Deadline: timeOf(t.Deadline), Traceparent: t.Traceparent, Tracestate: t.Tracestate,
 		AttemptTimeoutSeconds: t.AttemptTimeoutSeconds, Affinity: t.Affinity, LedgerFormat: int(t.LedgerFormat),
-		ExpiresAt: timeOfMicros(t.LeaseExpiresUnixMicros)}
+		ExpiresAt: timeOfMicros(t.LeaseExpiresUnixMicros), Customer: t.Customer}
 	if c := t.Checkpoint; c != nil {
 		l.Checkpoint = &api.Checkpoint{Version: c.Version, State: c.State, AgentID: c.AgentId, Epoch: c.Epoch, SavedAt: timeOf(c.SavedAt)}
 	}

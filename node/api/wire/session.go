@@ -179,6 +179,7 @@ func (w *writer) lease(l *api.Lease) {
 	w.text(23, l.Tracestate)
 	w.number(24, uint64(int32(l.LedgerFormat)))
 	w.number(25, uint64(unixMicros(l.ExpiresAt)))
+	w.text(26, l.Customer)
 }
 
 func (m *SessionResponse) read(b []byte) error {
@@ -241,6 +242,8 @@ func readLease(l *api.Lease, b []byte) error {
 			l.Affinity = f.text()
 		case 23<<3 | lengthDelimited:
 			l.Tracestate = f.text()
+		case 26<<3 | lengthDelimited:
+			l.Customer = f.text()
 		case 24<<3 | number:
 			l.LedgerFormat = int(int32(f.num))
 		case 25<<3 | number:

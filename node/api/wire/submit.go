@@ -89,6 +89,7 @@ func (w *writer) spec(s *api.TaskSpec) {
 	w.double(28, s.AffinityWaitSeconds)
 	w.text(30, s.Tracestate)
 	w.text(31, s.CreatorTaskID)
+	w.text(32, s.Customer)
 }
 
 func (m *SubmitRequest) read(b []byte) error {
@@ -211,6 +212,8 @@ func readRest(s *api.TaskSpec, f *fields) {
 		s.Tracestate = f.text()
 	case 31<<3 | lengthDelimited:
 		s.CreatorTaskID = f.text()
+	case 32<<3 | lengthDelimited:
+		s.Customer = f.text()
 	}
 }
 

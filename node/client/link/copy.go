@@ -127,6 +127,13 @@ func (d *direction) copySpec(h *heldTask) api.CopySpec {
 		spec.History = ""
 		spec.KeyRetentionMillis = 0
 	}
+	if d.atReceiver.format < api.CustomerFormat {
+		spec.Task.Customer = ""
+		if spec.Verifies != nil {
+			spec.Verifies = new(*spec.Verifies)
+			spec.Verifies.Customer = ""
+		}
+	}
 	if spec.Task.Deadline != nil {
 		spec.SecondsLeft -= time.Since(h.fetchedAt).Seconds()
 	}

@@ -227,6 +227,7 @@ func renderRecord(r *ledger.Record, body []byte) api.Record {
 	if r.Provenance != "" {
 		p := ledger.DecodeProvenance([]byte(r.Provenance))
 		x.Requesters, x.RequesterTokenIDs, x.Creators, x.Sponsors, x.InheritedClasses = p.Requesters, p.Tokens, p.Creators, p.Sponsors, p.Classes
+		x.Customer = p.Customer
 		for _, id := range p.Ancestors {
 			x.AncestorTaskIDs = append(x.AncestorTaskIDs, id.String())
 		}

@@ -68,13 +68,17 @@ func (d *decoder) object(v reflect.Value) bool {
 	fields := fieldsOf(v.Type())
 	var seen uint64
 	for !d.take('}') {
-		i, known := fields[string(d.raw())]
+		name := d.raw()
+		i, known := fields[string(name)]
 		if !known || seen&(1<<i) != 0 { // encoding/json also ignores case, and merges repeated members
 			return false
 		}
 		seen |= 1 << i
 		d.take(':')
 		if !d.value(v.Field(i)) {
+			return false
+		}
+		if string(name) == `"customer"` && v.Field(i).IsZero() { // an empty one is an error
 			return false
 		}
 		d.take(',')

@@ -150,7 +150,7 @@ var refusals = map[ledger.Code]*entry{
 	ledger.MailboxFull: mailboxFull, ledger.HandoffOpen: duplicate, ledger.HandoffOver: handoffOver, ledger.NotReceiver: notTheReceiver,
 	ledger.StepDiffers: StepDiffers, ledger.StepTooLarge: StepTooLarge, ledger.TooManySteps: TooManySteps, ledger.TaskFinished: taskFinished,
 	ledger.AlreadyAnswered: alreadyAnswered, ledger.IsQuestion: isQuestion, ledger.NotOwner: notOwner, ledger.Moved: keyMoved,
-	shard.NeedsChoice: RetryNeedsChoice,
+	shard.NeedsChoice: RetryNeedsChoice, shard.CustomerDiffers: CustomerDiffers,
 }
 
 // RefusedChange converts the ledger's rejection of a node, agent or rule pack command to an API

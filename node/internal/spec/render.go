@@ -44,7 +44,7 @@ func RenderSpec(s *task.Spec) api.TaskSpec {
 		Input: s.Input, Context: s.Context, Priority: s.Priority.String(), Guarantee: s.Guarantee.String(),
 		IdempotencyKey: shard.PlainKey(s.Key), Deadline: TimePtr(s.DeadlineMillis), NotBefore: TimePtr(s.NotBeforeMillis),
 		LeaseSeconds: float64(s.LeaseMillis) / 1000, Reversible: s.Reversible, Rollback: s.Rollback, Verify: s.Verify,
-		Approval: s.Approval, Compliance: s.Compliance, SessionID: s.Session,
+		Approval: s.Approval, Compliance: s.Compliance, SessionID: s.Session, Customer: s.Customer(),
 		Affinity: s.Affinity, AffinityWaitSeconds: float64(s.AffinityWaitMillis) / 1000,
 		RetryPolicy: &api.RetryPolicy{MaxRetries: &retries, Backoff: s.Retry.Backoff.String(),
 			InitialDelaySeconds: float64(s.Retry.InitialDelayMillis) / 1000, MaxDelaySeconds: float64(s.Retry.MaxDelayMillis) / 1000}}

@@ -79,6 +79,11 @@ func (l *Limits) ParseSpecInto(spec *task.Spec, s *api.TaskSpec, now int64) *api
 	if e := CheckNames("session_id", s.SessionID); e != nil {
 		return e
 	}
+	if s.Customer != "" {
+		if e := CheckCustomer("customer", s.Customer); e != nil {
+			return e
+		}
+	}
 	if s.Traceparent != "" && !IsTraceparent(s.Traceparent) {
 		return problem.Invalid(fmt.Sprintf("traceparent %.64q: want 00-TRACE-SPAN-FLAGS in lowercase hexadecimal", s.Traceparent))
 	}

@@ -68,6 +68,11 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
 		}
 		return nil
+	case *task.RecallForCustomer:
+		if c.Agent != "" {
+			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
+		}
+		return nil
 	case *task.Fail:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "fail"
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)

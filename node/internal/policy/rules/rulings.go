@@ -78,6 +78,9 @@ func (n *Rules) ReplayStored(ctx context.Context, r *Rulings, found func(i int, 
 				c.Agent, c.Node, c.Instance = d.Agent, d.Node, d.Instance
 			}
 			cmds[k] = c
+			if customer := s.Customer(); customer != "" {
+				cmds[k] = &task.RecallForCustomer{Recall: *c, Customer: customer}
+			}
 		}
 		for k, a := range n.Do(ctx, shard, cmds) {
 			if a.Err == nil && a.Outcome.Code == ledger.NotFound {

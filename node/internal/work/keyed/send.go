@@ -122,7 +122,7 @@ func (s *Service) verdictOf(ctx context.Context, m *tasks.Message, v api.SubmitV
 	if v.Error == nil {
 		return api.KeyedVerdict{KeyedReceipt: receipt}
 	}
-	compared := v.Error.Code == ledger.KeyReused.String() || v.Error.Code == ledger.MailboxFull.String()
+	compared := slices.Contains([]string{ledger.KeyReused.String(), ledger.MailboxFull.String(), ledger.CustomerDiffers.String()}, v.Error.Code)
 	unavailable := v.Error.Status >= 500 && !route.LacksSpace(v.Error)
 	if compared || unavailable {
 		return api.KeyedVerdict{Error: v.Error}
@@ -132,6 +132,11 @@ func (s *Service) verdictOf(ctx context.Context, m *tasks.Message, v api.SubmitV
 		return api.KeyedVerdict{Error: cmp.Or(problem.FromOrNil(err), v.Error)}
 	}
 	receipt.TaskID = cmp.Or(stored.Owner, stored.Key.OpenTaskID)
+	if m.Run.Customer != "" { // the receipt must not lead to another customer's reply
+		if run, err := s.tasks.Task(ctx, receipt.TaskID, 0); err != nil || cmp.Or(run.Customer, m.Run.Customer) != m.Run.Customer {
+			return api.KeyedVerdict{Error: v.Error}
+		}
+	}
 	receipt.Duplicate = true
 	return api.KeyedVerdict{KeyedReceipt: receipt}
 }

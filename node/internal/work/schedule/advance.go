@@ -74,7 +74,7 @@ func (r *runner) submit(by submitter, steps []*step) {
 	}
 	ctx := api.WithCaller(r.Ctx, api.Caller{Name: by.Name, Known: by.Known, Fleet: by.Fleet})
 	ctx = tasks.WithProvenance(ctx, new(ledger.DecodeProvenance([]byte(by.provenance))))
-	verdicts, err := r.tasks.SubmitWithin(ctx, specs, func(i int, task ledger.Command) ledger.Command {
+	verdicts, err := r.tasks.SubmitWithin(tasks.WithStatedCustomers(ctx), specs, func(i int, task ledger.Command) ledger.Command {
 		sent[i].plan.sent = r.Cfg.Clock.Calendar().Unix()
 		c := r.command(sent[i], sent[i].plan.fired(spec.DeclaredID(task)))
 		c.Task = task.Append(nil)

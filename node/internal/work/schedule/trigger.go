@@ -116,6 +116,7 @@ const maxYear = 9999
 func (s *Service) submitAsCaller(ctx context.Context, one *schedule, task api.TaskSpec) (api.SubmitVerdict, error) {
 	provenance := tasks.CallerProvenance(ctx)
 	provenance.Merge(new(ledger.DecodeProvenance(one.Provenance)), one.submitter().Name)
+	ctx = tasks.WithStatedCustomers(ctx)
 	verdicts, err := s.tasks.Submit(tasks.WithProvenance(ctx, &provenance), []api.TaskSpec{task})
 	if err != nil {
 		return api.SubmitVerdict{}, err

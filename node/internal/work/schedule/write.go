@@ -46,6 +46,11 @@ func (s *Service) Put(ctx context.Context, in api.Schedule) (api.Schedule, error
 	if e != nil {
 		return api.Schedule{}, e
 	}
+	want.Task.Customer, e = s.tasks.CustomerFor(ctx, provenance, want.Task.Customer)
+	if e != nil {
+		return api.Schedule{}, e
+	}
+	provenance.Customer = "" // the task states it, so that it cannot outlive a change
 	return s.update(ctx, x, true, func(d *definition) (changed bool, err error) {
 		if changed = !d.sameSettings(&want) || s.takesOver(ctx, x); changed {
 			if err := d.addAuthor(ctx, &want, provenance); err != nil {

@@ -98,6 +98,7 @@ func (e *end) attach(ctx context.Context, c *api.NewCopy, call *steps.ChildCall)
 	if err != nil {
 		return nil, err
 	}
+	ctx = tasks.WithStatedCustomers(ctx)
 	step := api.StepRequest{Name: copyStep, Task: &copied, OutageWaitSeconds: outageWait.Seconds()}
 	*call = steps.ChildCall{Parent: c.Held, Step: step, Ctx: tasks.WithCopySource(tasks.WithCopyOrigin(ctx, origin), source)}
 	return nil, nil

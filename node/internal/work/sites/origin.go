@@ -156,7 +156,7 @@ func (e *end) sourceOf(ctx context.Context, t *api.Task, key string) (string, er
 func (e *end) copyOf(t *api.Task) *api.CopySpec {
 	c := api.TaskSpec{Action: t.Action, Target: t.Target, Description: t.Description, Input: t.Input, Context: t.Context,
 		IdempotencyKey: copyKey(t), Deadline: t.Deadline, AttemptTimeoutSeconds: t.AttemptTimeoutSeconds,
-		SessionID: t.SessionID, Traceparent: cmp.Or(t.AttemptTraceparent, t.Traceparent), Tracestate: t.Tracestate, Verify: e.crossingVerifier(t)}
+		Customer: t.Customer, SessionID: t.SessionID, Traceparent: cmp.Or(t.AttemptTraceparent, t.Traceparent), Tracestate: t.Tracestate, Verify: e.crossingVerifier(t)}
 	if t.Priority != task.PriorityNormal.String() {
 		c.Priority = t.Priority
 	}

@@ -149,9 +149,9 @@ func shardsOf(cmds []ledger.Command) func(i int) uint32 {
 	return func(i int) uint32 { return spec.DeclaredID(cmds[i]).Shard() }
 }
 
-// affinityFormat caches the result of the ledger format check for one request, so that a batch
+// formatCheck caches the result of the ledger format check for one request, so that a batch
 // waits at most once for an upgrade to finish.
-type affinityFormat struct {
+type formatCheck struct {
 	checked bool
 	err     error
 }
@@ -159,12 +159,17 @@ type affinityFormat struct {
 // requireAffinityFormat rejects a task with affinity or a limit until every node can decode it. Call it before
 // building the task's command, because even a rejected command may be sent to the shard's leader for
 // comparison with a stored task.
-func (n *Tasks) requireAffinityFormat(ctx context.Context, f *affinityFormat, s *api.TaskSpec) *api.Error {
+func (n *Tasks) requireAffinityFormat(ctx context.Context, f *formatCheck, s *api.TaskSpec) *api.Error {
 	if !spec.HasAffinity(s) && s.Limit == nil || n.FormatOf(spec.ControlShard) >= ledger.Format3 {
 		return nil
 	}
+	return f.require(ctx, n.Router, ledger.Format3, "task affinity or a task limit")
+}
+
+func (f *formatCheck) require(ctx context.Context, r *route.Router, format uint8, feature string) *api.Error {
 	if !f.checked {
-		f.checked, f.err = true, n.RequireFormat(ctx, ledger.Format3, "task affinity or a task limit")
+		f.checked = true
+		f.err = r.RequireFormat(ctx, format, feature)
 	}
 	if f.err != nil {
 		return problem.From(f.err)

@@ -32,7 +32,11 @@ type Child struct {
 func (c *Child) Rejected() bool { return rejectsChild(c.Error) }
 
 func rejectsChild(e *api.Error) bool {
-	return e != nil && e.Retry == api.RetryNo && (e.Status == http.StatusForbidden || e.Code == ledger.KeyReused.String() || e.Code == ledger.ComplianceRefused.String())
+	if e == nil || e.Retry != api.RetryNo {
+		return false
+	}
+	conflicts := e.Code == ledger.KeyReused.String() || e.Code == ledger.CustomerDiffers.String()
+	return conflicts || e.Status == http.StatusForbidden || e.Code == ledger.ComplianceRefused.String()
 }
 
 // SubmitChildren is like [Tasks.Submit], but leaves the creation of the tasks to commit, because the parent's shard
@@ -186,7 +190,7 @@ func (n *Tasks) mayRepeat(ctx context.Context, c ledger.Command, e *api.Error) (
 // without their parents and sessions.
 func (n *Tasks) existingChild(ctx context.Context, c ledger.Command, a route.CommandResult) api.SubmitVerdict {
 	v := submitVerdict(c, a)
-	if a.Err == nil {
+	if a.Err == nil && a.Outcome.Code != ledger.CustomerDiffers {
 		if err := n.checkAttachment(ctx, spec.DeclaredSpec(c), a.Outcome.ID); err != nil {
 			return api.SubmitVerdict{Error: problem.From(err)}
 		}

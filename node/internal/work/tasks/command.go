@@ -24,10 +24,11 @@ type builder struct {
 	traceparent, tracestate string          // for tasks that have none
 	child                   bool            // digests omit the parent and session, so that several parents can find a task by its key
 	salted                  bool            // digests are salted whatever the rules say
-	format                  affinityFormat
+	message                 bool            // the tasks are those of messages to keys, which inherit no customer
+	format, customerFormat  formatCheck
 	toolCall                toolCall
 
-	inherited inheritance // by the tasks with the creator and parent of the following task
+	inherited inheritance // by the tasks with the creator, parent and customer of the following task
 	like      *api.TaskSpec
 }
 
@@ -71,7 +72,10 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *task.Subm
 	if err := n.requireAffinityFormat(ctx, &b.format, s); err != nil {
 		return nil, nil, err
 	}
-	if b.like == nil || b.like.FleetID != s.FleetID || b.like.ParentTaskID != s.ParentTaskID || b.like.CreatorTaskID != s.CreatorTaskID {
+	if err := n.requireCustomerFormat(ctx, &b.customerFormat, s.Customer); err != nil {
+		return nil, nil, err
+	}
+	if b.like == nil || !inheritsAlike(b.like, s) {
 		inherited, err := n.inheritanceFor(ctx, b, s, action != nil)
 		if err != nil {
 			return nil, nil, err
@@ -93,6 +97,12 @@ func (n *Tasks) checkedCommand(ctx context.Context, b *builder, plain *task.Subm
 		err = n.admissible(ctx, c)
 	}
 	return c, ruled, err
+}
+
+// inheritsAlike reports whether two tasks of one request get the same [inheritance].
+func inheritsAlike(a, b *api.TaskSpec) bool {
+	sameOrigin := a.ParentTaskID == b.ParentTaskID && a.CreatorTaskID == b.CreatorTaskID
+	return sameOrigin && a.FleetID == b.FleetID && a.Customer == b.Customer
 }
 
 // parseTask fills in task and returns its terms. has is false if the request sets none of them.

@@ -56,6 +56,7 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	}
 	p := CallerProvenance(ctx)
 	p.Ancestors = held.Ancestors // before the original, so that the creator's root pays
+	p.Customer = held.Customer
 	if _, err := n.inherit(ctx, &p, source, t.FleetID, true); err != nil {
 		return api.Task{}, err
 	}
@@ -78,6 +79,7 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 func requestOf(t *api.Task) api.TaskSpec {
 	s := t.TaskSpec
 	s.Deadline, s.NotBefore, s.After, s.OnDependencyFailure, s.ParentTaskID = nil, nil, nil, "", ""
+	s.Customer = "" // it is inherited
 	if s.Affinity == "" {
 		s.AffinityWaitSeconds = 0
 	}

@@ -28,6 +28,7 @@ func (n *Tasks) SubmitMessages(ctx context.Context, messages []*Message, deliver
 		return nil, err
 	}
 	b.pinned = true
+	b.message = true
 	admitted := map[task.KeyRef][]string{} // the data classes of this batch's earlier messages
 	ctx = allowKeyed(ctx)
 	envelope := Envelope(func(i int, run ledger.Command) ledger.Command {

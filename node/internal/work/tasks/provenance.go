@@ -86,6 +86,9 @@ func (n *Tasks) inheritanceFor(ctx context.Context, b *builder, s *api.TaskSpec,
 		p.CopyOf, _ = ctx.Value(copyOriginKey{}).(shard.CopyOrigin)
 		n.disownCreatorsDoubt(&p)
 	}
+	if e := decideCustomer(ctx, &p, s.Customer, b.message); e != nil {
+		return inherited, e
+	}
 	rejection, err := n.inheritFromPossibleCreators(ctx, &p, cmp.Or(s.FleetID, api.DefaultFleet))
 	if err != nil {
 		return inherited, problem.From(err)
@@ -171,6 +174,9 @@ func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.T
 	if !byStep && !caller.Proven() {
 		o.by, o.Requesters = "", nil
 	}
+	if err == nil && o.fleet != fleet {
+		o.Customer, err = n.customerAbove(ctx, o.Ancestors, fleet)
+	}
 	p.Inherit(from, &o.Provenance, o.by, o.class)
 	if !byStep && o.reachedMillis != 0 && n.FormatOf(spec.ControlShard) >= ledger.Format8 {
 		ofCreator := cmp.Or(p.ReachedMillis, p.CreatedIn.Millis()) // if from is the parent; otherwise 0
@@ -242,7 +248,7 @@ func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, e
 		return origin{}, err
 	}
 	p := ledger.Provenance{Token: r.TokenID, Ancestors: parseIDs(r.AncestorTaskIDs), Requesters: r.Requesters, Tokens: r.RequesterTokenIDs,
-		Creators: r.Creators, Sponsors: r.Sponsors, Classes: r.InheritedClasses}
+		Creators: r.Creators, Sponsors: r.Sponsors, Classes: r.InheritedClasses, Customer: r.Customer}
 	return origin{Provenance: p, fleet: r.FleetID, by: r.Actor, class: r.Classification, creator: r.ParentTaskID}, nil
 }
 
@@ -264,6 +270,7 @@ func originOfTask(t *api.Task) origin {
 		o.Provenance = ledger.Provenance{Token: p.TokenID, Ancestors: parseIDs(p.Ancestors), Requesters: p.Requesters, Tokens: p.TokenIDs,
 			Creators: p.Creators, Sponsors: p.Sponsors, Classes: p.Classes}
 	}
+	o.Customer = t.Customer
 	return o
 }
 

@@ -121,6 +121,11 @@ func (n *Tasks) newQuery(ctx context.Context, f api.TaskFilter, hidden []string,
 }
 
 func checkConditions(f *api.TaskFilter) error {
+	if f.Customer != nil {
+		if e := spec.CheckCustomer("customer", *f.Customer); e != nil {
+			return problem.BadParameter.Errorf("%s", e.Detail).WithHint("pass one customer's ID, or omit the filter to select the tasks of all customers")
+		}
+	}
 	reversed := func(from, to time.Time) bool { return !to.IsZero() && to.Before(from) }
 	switch longest := max(len(f.Key), len(f.Error), len(f.Cause), len(f.Text), len(f.Search), len(f.Name)); {
 	case longest > api.MaxFilterTextBytes:
@@ -157,6 +162,11 @@ func (n *Tasks) normalize(ctx context.Context, f *api.TaskFilter) error {
 			f.States = append(f.States, "rolled_back")
 		}
 	}
+	if f.Customer != nil || f.NoParent {
+		if err := n.RequireFormat(ctx, ledger.Format9, "the filter customer or no_parent"); err != nil { // an older leader would ignore it
+			return err
+		}
+	}
 	if f.ParentTaskID == "" {
 		return nil
 	}
@@ -172,7 +182,8 @@ func hasText(f *api.TaskFilter) bool { return cmp.Or(f.Error, f.Cause, f.Text) !
 func hasNewConditions(f *api.TaskFilter) bool {
 	timed := slices.ContainsFunc([]time.Time{f.Since, f.Until, f.FinishedSince, f.FinishedUntil}, func(t time.Time) bool { return !t.IsZero() })
 	named := cmp.Or(f.Key, f.ID, f.Search, f.Name) != "" || hasText(f)
-	return timed || named || f.Retrying
+	related := f.Customer != nil || f.NoParent
+	return timed || named || related || f.Retrying
 }
 
 // ResolveSearch replaces a filter's Search by Name or Text. An operation that runs a filter more than once must

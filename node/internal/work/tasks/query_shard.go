@@ -111,6 +111,10 @@ func searchOf(r *listRequest) task.Search {
 		DeadLetters: f.DeadLetters, RollbackFailed: f.RollbackFailed, Retrying: f.Retrying, Descending: f.Last > 0 || f.Newest,
 		Created:  task.TimeRange{FromMillis: boundMillis(f.Since), ToMillis: boundMillis(f.Until)},
 		Finished: task.TimeRange{FromMillis: boundMillis(f.FinishedSince), ToMillis: boundMillis(f.FinishedUntil)}}
+	s.NoParent = f.NoParent
+	if f.Customer != nil {
+		s.Customer = *f.Customer
+	}
 	if f.IdempotencyKey != "" {
 		s.Key = f.IdempotencyKey
 	}

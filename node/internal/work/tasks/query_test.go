@@ -16,7 +16,8 @@ import (
 // A field that is added to the filter fails this test until confirm knows it.
 func TestReleasedLeaderIgnoresNoCondition(t *testing.T) {
 	known := []string{"FleetID", "SessionID", "IdempotencyKey", "RollbackFailed", "Limit", "Cursor", "Last", "Brief", "Partial"}
-	values := map[reflect.Kind]any{reflect.String: "x", reflect.Bool: true, reflect.Slice: []string{"x"}, reflect.Struct: time.Unix(1, 0)}
+	values := map[reflect.Kind]any{reflect.String: "x", reflect.Bool: true, reflect.Slice: []string{"x"}, reflect.Struct: time.Unix(1, 0),
+		reflect.Pointer: new("x")}
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[api.TaskFilter]()) {
 		if slices.Contains(known, field.Name) {
 			continue

@@ -63,8 +63,12 @@ func (n *Tasks) startSaga(ctx context.Context, ask *task.SagaAsk) bool {
 	steps, part := newestSteps(steps)
 	h := sha256.Sum256(append([]byte("saga\x00"), ask.Cause[:]...))
 	id := ledger.NewTaskID(n.HomeShard(ask.Fleet, "session\x00"+ask.Session), ask.Cause.Millis(), binary.BigEndian.Uint64(h[:]))
-	a := n.Do(ctx, id.Shard(), []ledger.Command{&task.Saga{ID: id, Fleet: ask.Fleet, Session: ask.Session, Steps: steps, By: "ledger",
-		Reason: part + "step " + ask.Cause.String() + " failed", Cause: ask.Cause}})[0]
+	saga, err := n.withCauseCustomer(ctx, &task.Saga{ID: id, Fleet: ask.Fleet, Session: ask.Session, Steps: steps, By: "ledger",
+		Reason: part + "step " + ask.Cause.String() + " failed", Cause: ask.Cause})
+	if err != nil {
+		return false
+	}
+	a := n.Do(ctx, id.Shard(), []ledger.Command{saga})[0]
 	if a.Err != nil {
 		return false
 	}

@@ -142,6 +142,7 @@ func RenderLease(t *task.Task, g lease.Grant) api.Lease {
 		Description: t.Spec.Description, Input: text.Within(t.Spec.Input), Context: text.Within(t.Spec.Context), Priority: t.Spec.Priority.String(),
 		Guarantee: t.Spec.Guarantee.String(), Attempt: int(g.Attempt), LeaseSeconds: float64(g.LeaseMillis) / 1000,
 		IdempotencyKey: shard.PlainKey(t.Spec.Key), Deadline: spec.TimePtr(t.Spec.DeadlineMillis), SessionID: t.Spec.Session, Affinity: t.Spec.Affinity}
+	l.Customer = t.Spec.Customer()
 	l.Traceparent, l.Tracestate, l.Context = spec.TraceOf(l.Context)
 	if t.Txn != nil {
 		l.Checkpoint, l.Handoff = renderCheckpoint(&t.Txn.Saved), handoffContext(t)

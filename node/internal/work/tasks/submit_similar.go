@@ -23,7 +23,7 @@ type taskTemplate struct {
 func alike(a, b *api.TaskSpec) bool {
 	return a.Action == b.Action && a.Target == b.Target && a.FleetID == b.FleetID && a.Description == b.Description && a.Priority == b.Priority &&
 		a.Guarantee == b.Guarantee && a.LeaseSeconds == b.LeaseSeconds && a.Reversible == b.Reversible && a.SessionID == b.SessionID && a.Traceparent == b.Traceparent &&
-		a.Tracestate == b.Tracestate && a.CreatorTaskID == b.CreatorTaskID && a.RetryPolicy == b.RetryPolicy && plainTask(a) && plainTask(b)
+		a.Tracestate == b.Tracestate && a.CreatorTaskID == b.CreatorTaskID && a.Customer == b.Customer && a.RetryPolicy == b.RetryPolicy && plainTask(a) && plainTask(b)
 }
 
 func plainTask(s *api.TaskSpec) bool {
