@@ -36,6 +36,11 @@ func newKeeper(r *route.Router) *budget.Keeper {
 // admit reserves the call's cost from each applicable budget, or rejects the call. An admitted call must
 // be passed to ended.
 func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
+	return n.budgets.Admit(r.Context(), n.budgetRequest(r, c))
+}
+
+// budgetRequest returns the amounts to reserve for a call.
+func (n *Proxy) budgetRequest(r *http.Request, c *call) budget.Request {
 	q := c.quote
 	if id := q.Context; id != "" {
 		if size := n.contexts.of(c.name, id); size > 0 {
@@ -46,8 +51,8 @@ func (n *Proxy) admit(r *http.Request, c *call) (*budget.Ticket, error) {
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
 	reserved := c.meter.Reservation()
-	return n.budgets.Admit(r.Context(), budget.Request{Call: record, Free: q.Free, Exempt: c.usesNoBudget(), TaskGuessed: c.isGuessed(),
-		Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano})
+	return budget.Request{Call: record, Free: q.Free, Exempt: c.usesNoBudget(), TaskGuessed: c.isGuessed(),
+		Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano}
 }
 
 // record returns the audit record of an admitted call.

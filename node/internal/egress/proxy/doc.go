@@ -76,7 +76,8 @@
 //
 // An MCP request counts like a model call if it has certainly run no tool. Its response then has the header Quorate-Wait,
 // as has that of a tool call for whose approval its task can wait; see ledger/task/tool_requests.go. The header also marks
-// the proxy's own refusals that end by themselves or by "quorate resume" (tool_wait.go).
+// the proxy's own refusals that end by themselves or by "quorate resume" (tool_wait.go). A caller can ask whether
+// a refusal still applies (wait_check.go).
 //
 // A call that ends early, and is charged or may have run a tool, is interrupted. That is no outage: its attempt's failure
 // counts even if the worker reports one, unless another call of that attempt has met one. A stream can fail after its

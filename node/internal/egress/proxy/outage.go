@@ -49,6 +49,7 @@ func (c *call) classifyResponse(r *http.Response, body []byte) {
 func markError(h http.Header, c *call, err error) {
 	isOutage := problem.From(err).Retry != api.RetryNo
 	if c != nil {
+		c.offerCheck(problem.From(err))
 		c.markWait(h)
 	}
 	if c != nil && (c.interrupted || c.lasting) {

@@ -64,6 +64,8 @@ type call struct {
 	receiver string // the task that takes on the class of the response, if any
 	waitsFor string // see waitHeader
 
+	offersCheck bool // see checkHeader
+
 	outageReported bool
 	interrupted    bool // the call has ended early, and is charged or may have run a tool
 	lasting        bool // the request has failed, but not for lack of a connection
@@ -82,6 +84,9 @@ var errOriginTimeout = errors.New("the origin timed out")
 // Serve proxies a call. The request's context must carry an authenticated caller. If Serve returns
 // an error, it has written no response, and the error is meant for the client.
 func (n *Proxy) Serve(w http.ResponseWriter, r *http.Request) error {
+	if strings.HasPrefix(r.URL.EscapedPath(), checkPrefix) {
+		return n.serveCheck(w, r)
+	}
 	c, err := n.newCall(r)
 	switch {
 	case err != nil:

@@ -58,8 +58,12 @@ func (c *call) deferForUnknownEnd(e *api.Error) *api.Error {
 	return &delayed
 }
 
-// markWait sets waitHeader and toolRanHeader, or removes an origin's.
+// markWait sets waitHeader, checkHeader and toolRanHeader, or removes an origin's.
 func (c *call) markWait(h http.Header) {
+	h.Del(checkHeader)
+	if c.offersCheck {
+		h.Set(checkHeader, checkWaiting)
+	}
 	h.Del(toolRanHeader)
 	if c.tool != nil && !c.ranNoTool() {
 		h.Set(toolRanHeader, "true")

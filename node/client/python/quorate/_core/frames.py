@@ -79,6 +79,7 @@ class Frame:
         self.interrupted = False  # its function has seen the stop signal, so its value may be incomplete
         # Exists while its function runs, and is done if that must end early; see _steps/unwinding.py.
         self.unwinding: concurrent.futures.Future[None] | None = None
+        self.has_unwound = False  # its function has ended, and it waits for the end of the attempt
         # One for each enclosing try that has a timeout.
         self.expiries: tuple[concurrent.futures.Future[Any], ...] = parent.expiries if parent else ()
 

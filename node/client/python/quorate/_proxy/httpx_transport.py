@@ -26,7 +26,7 @@ from .._transport.link import start
 from . import mcp_calls as _mcp_calls
 from .calls import Caller, Exchange, Route, Sender, attempt_of, note_caller
 from .tool_resends import send_counted, send_until_admitted
-from .tool_waits import WAIT_HEADER, ToolWaiter, await_stop_if_unwinding, wait_in_headers
+from .tool_waits import WAIT_HEADER, ToolWaiter, await_stop_if_unwinding, delay_repeated_call, wait_in_headers
 
 if TYPE_CHECKING:
     import httpx
@@ -155,6 +155,7 @@ class _Transport:
             if attempt.reason() or not is_unwinding(origin()):  # a session or a consumer has the context of its starter
                 attempt.check()
             if is_unwinding(caller):
+                delay_repeated_call(sender, attempt)
                 raise sender.stop_error(YIELDED)
             note_caller(attempt, caller)
         cluster = attempt.cluster if attempt else self._route.owner.cluster

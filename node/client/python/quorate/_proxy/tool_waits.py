@@ -21,7 +21,7 @@ from typing import Any
 from .._core.config import log
 from .._core.frames import Frame, HeldCall, is_unwinding, unwindings
 from .._errors import ReleaseError, ToolWait, causes
-from .._tasks.attempt import YIELDED, Attempt
+from .._tasks.attempt import YIELDED, Attempt, running_loop
 from .calls import Sender, attempt_of
 
 WAIT_HEADER = "quorate-wait"  # "approval", "limit" or "outage"
@@ -153,6 +153,13 @@ class ToolWaiter:
         if sender.is_in_client_task or not sender.has_known_step:  # the error could reach a step that goes on
             return [attempt.stopped]
         return [attempt.stopped, *unwindings(frame)]
+
+
+def delay_repeated_call(sender: Sender, attempt: Attempt) -> None:
+    """Slows a loop on a thread that catches each refusal. The call must raise in the end, because it may be a consumer's job."""
+    frame = _frame_of(sender)
+    if frame and sender.is_on_consumer and not frame.has_unwound and not running_loop():
+        concurrent.futures.wait([attempt.stopped], RESEND_SECONDS)
 
 
 async def await_stop_if_unwinding(sender: Sender) -> None:

@@ -8,6 +8,7 @@ Invariants:
 
 - A function unwinds only when no operation inside it is busy, so no running step is cancelled and later repeated.
 - The other steps first get a few seconds to finish. If they need none of its locks, that usually ends the attempt.
+- A function with a pending timeout of its own is not cancelled. It ends by itself, and another step may need its except block.
 - It sees the same as at the end of an attempt: its asyncio task is cancelled, and its operations and proxied calls raise.
 - Its outcome is neither saved nor delivered, so a framework cannot pass the interruption to a model.
 """
@@ -43,10 +44,12 @@ class Unwinding:
         if isinstance(error, GeneratorExit):  # the garbage collector closes an abandoned coroutine
             return
         self._store.abandon_held(self._frame)
+        self._store.function_ended(self._frame)
         with self._store.lock:
             if not (self._due.done() or self._frame.awaits_tool):
                 self._frame.unwinding = None
                 return
+        self._frame.has_unwound = True
         if task and self._has_cancelled:
             task.uncancel()
         if task and task.cancelling() > self._earlier_cancellations:  # other code has cancelled it too

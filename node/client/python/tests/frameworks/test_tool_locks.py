@@ -9,17 +9,15 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from typing import Any
-from unittest import mock
 
+import anyio
 import crm
 from crm import LARGE, TIMEOUT, admin, message, text
 from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
 
 import quorate
-from quorate._steps import store
 
-DEFAULT_GRACE_SECONDS = store.UNWIND_GRACE_SECONDS
 EIGHT = list(range(1, 9))
 FIRST_IS_LARGE = [LARGE, 1, 2, 3]
 Refund = Callable[[int], Awaitable[str]]
@@ -201,12 +199,12 @@ class Locks(Case):
 
         self.approve_first(self.start(handler))
 
-    def test_a_long_timeout_inside_the_lock(self) -> None:
+    def test_a_timeout_inside_the_lock(self) -> None:
         lock = asyncio.Lock()
 
         async def step(t: quorate.AsyncContext, refund: Refund, amount: int) -> str:
             async with lock:
-                return await asyncio.wait_for(refund(amount), 10 * TIMEOUT)
+                return await asyncio.wait_for(refund(amount), 6)
 
         self.approve_first(self.start_steps(step, FIRST_IS_LARGE))
 
@@ -450,16 +448,36 @@ class AgentLoops(Case):
 
         self.check(loop, model=1)
 
-    def test_a_short_timeout_still_expires(self) -> None:
-        self.enterContext(mock.patch.object(store, "UNWIND_GRACE_SECONDS", DEFAULT_GRACE_SECONDS))
+    def outlasts_grace(self, call: Callable[[quorate.AsyncContext, Refund], Awaitable[object]]) -> None:
+        """The sibling waits for the end of the except block."""
 
-        async def loop(t: quorate.AsyncContext, refund: Refund) -> None:
-            try:
-                await asyncio.wait_for(refund(LARGE), 3)
-            except TimeoutError:
-                self.calls["timeout"] += 1
+        async def handler(t: quorate.AsyncContext) -> None:
+            async with self.connect(t) as refund:
 
-        self.check(loop, timeout=1)
+                async def step() -> None:
+                    try:
+                        await call(t, refund)
+                    except TimeoutError:
+                        await asyncio.sleep(2 * self.unwind_grace)
+                        self.calls["timeout"] += 1
+                        self.has_unwound.set()
+
+                await asyncio.gather(t.step("sibling", self.sibling), t.step("loop", step))
+
+        self.finish(self.start(handler), {"timeout": 1})
+
+    def test_a_timeout_beyond_the_grace_still_expires(self) -> None:
+        self.outlasts_grace(lambda t, refund: asyncio.wait_for(refund(LARGE), 4))
+
+    def test_a_timeout_around_an_inner_step_still_expires(self) -> None:
+        self.outlasts_grace(lambda t, refund: asyncio.wait_for(t.step("inner", refund, LARGE), 4))
+
+    def test_a_timeout_of_anyio_still_expires(self) -> None:
+        async def call(t: quorate.AsyncContext, refund: Refund) -> None:
+            with anyio.fail_after(4):
+                await refund(LARGE)
+
+        self.outlasts_grace(call)
 
     def test_gather_that_returns_exceptions(self) -> None:
         async def loop(t: quorate.AsyncContext, refund: Refund) -> None:

@@ -7,7 +7,6 @@ import { stripTypeScriptTypes } from "node:module";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
-import { setTimeout as delay } from "node:timers/promises";
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
 import OpenAI from "openai";
@@ -15,7 +14,6 @@ import pLimit from "p-limit";
 import PQueue from "p-queue";
 import { App, UnavailableError } from "quorate";
 import { current } from "../../quorate/dist/core/current.js";
-import { maxRejections, stallMs } from "../../quorate/dist/steps/parked.js";
 import { eventually, startCluster } from "./proxy/cluster.mjs";
 import { startProvider } from "./proxy/origins.mjs";
 import { host, serveHTTP } from "./servers.mjs";
@@ -199,33 +197,56 @@ cases["an enclosing step's lock outlasts an approval, and its catch does not run
   await refundsOnce(world, "approval", handler, { list: [1, 2] }).finally(() => assert.deepEqual(caught, []));
 };
 
-cases["an inner step is not tried again while a sibling awaits a slow call"] = async (world, c) => {
-  const arrival = Promise.withResolvers();
-  const port = await serveHTTP(c, (_, response) => arrival.resolve(response));
-  const credential = `${world.name}-slow`;
-  await world.put(credential, "--origin", `http://${host}:${port}`, "--header", "Authorization: Bearer @-", "--allow", "POST /report");
-  const overcome = await obstacles.approval(world);
-  const refusal = Promise.withResolvers();
-  let tries = 0;
-  const handles = await world.start(async (t) => {
-    const refund = await refunderOf(t, world.name);
-    const { baseURL, fetch } = t.proxy(credential);
-    const inner = () => {
-      tries++;
-      return refund(1).finally(refusal.resolve);
-    };
-    return Promise.all([
-      t.step("outer", () => t.step("inner", inner)),
-      t.step("slow", async () => (await fetch(`${baseURL}/report`, { method: "POST" })).text()),
-    ]);
-  });
-  const [response] = await Promise.all([arrival.promise, refusal.promise]);
-  await delay(1.3 * stallMs); // no event shows that a try was left out
-  response.end("report");
-  assert.equal(tries, 1);
-  await overcome(handles);
-  assert.deepEqual([await resultOf(handles[0]), world.refunds], [["refunded", "report"], [1]]);
-};
+for (const obstacle of ["budget", "pause"]) {
+  cases[`an enclosing step's lock outlasts the ${obstacle}`] = async (world) => {
+    const limitOf = ownLimits(1);
+    const allow = (calls) => world.admin(["budget", "set", world.name, "--credential", world.name, "--calls", String(calls)]);
+    await (obstacle === "budget" ? allow(1) : world.pause());
+    const refusal = Promise.withResolvers();
+    const [handle] = await world.start(async (t) => {
+      const refund = await refunderOf(t, world.name);
+      const inner = (amount) => refund(amount).catch((error) => {
+        refusal.resolve();
+        throw error;
+      });
+      return Promise.all([1, 2, 3, 4].map((amount) => t.step(`refund${amount}`, () => limitOf(t)(() => t.step("call", () => inner(amount))))));
+    });
+    await refusal.promise;
+    await (obstacle === "budget" ? allow(1000) : world.pause("resume"));
+    await resultOf(handle);
+    assert.deepEqual(sorted(world.refunds), [1, 2, 3, 4]);
+  };
+}
+
+for (const obstacle of ["approval", "pause"]) {
+  cases[`an inner step is not tried again before the ${obstacle} is over`] = async (world, c) => {
+    const overcome = await obstacles[obstacle](world);
+    const checks = [];
+    const node = world.app.cluster.current;
+    const request = node.request.bind(node);
+    c.mock.method(node, "request", async (method, path, ...rest) => {
+      const response = await request(method, path, ...rest);
+      if (path.includes("/~check/")) checks.push(response.headers["quorate-wait-check"]);
+      return response;
+    });
+    const slow = Promise.withResolvers();
+    c.after(() => slow.resolve());
+    let tries = 0;
+    const handles = await world.start(async (t) => {
+      const refund = await refunderOf(t, world.name);
+      const inner = () => {
+        tries++;
+        return refund(1);
+      };
+      return Promise.all([t.step("outer", () => t.step("inner", inner)), t.step("slow", () => slow.promise)]);
+    });
+    await eventually(() => assert.deepEqual(checks.slice(0, 2), ["waiting", "waiting"]));
+    assert.equal(tries, 1);
+    slow.resolve("report");
+    await overcome(handles);
+    assert.deepEqual([await resultOf(handles[0]), world.refunds], [["refunded", "report"], [1]]);
+  };
+}
 
 async function asksOnce(world, c, behindLock) {
   const provider = await startProvider(c);
@@ -297,21 +318,32 @@ for (const [kind, [operate, requestOf]] of Object.entries(operations)) {
   };
 }
 
-cases["a loop that catches every error comes to rest"] = async (world) => {
-  const overcome = await obstacles.pause(world);
+cases["a loop that catches every error stops at its next tool call"] = async (world) => {
+  const overcome = await obstacles.approval(world);
   let caught = 0;
   const handles = await world.start(async (t) => {
     const refund = await refunderOf(t, world.name);
     return t.step("refund", async () => {
-      for (let errors = 0; ; caught = Math.max(caught, ++errors)) {
+      for (; ; caught++) {
         const text = await refund(1).catch((error) => error.name !== "CancelledError" && "closed");
         if (text) return text;
       }
     });
   });
-  await eventually(() => assert.equal(caught, maxRejections));
   await overcome(handles);
-  assert.deepEqual([await resultOf(handles[0]), caught, world.refunds], ["refunded", maxRejections, [1]]);
+  assert.deepEqual([await resultOf(handles[0]), caught, world.refunds], ["refunded", 1, [1]]);
+};
+
+cases["the jobs that a step has left in a queue release it"] = async (world) => {
+  const limit = pLimit(1);
+  const overcome = await obstacles.pause(world);
+  const handles = await world.start(async (t) => {
+    const refund = await refunderOf(t, world.name);
+    return t.step("refunds", () => Promise.all([1, 2, 3].map((amount) => limit(() => refund(amount)))));
+  });
+  await overcome(handles);
+  await resultOf(handles[0]);
+  assert.deepEqual(world.refunds, [1, 2, 3]);
 };
 
 cases["a refusal that becomes a tool's result is reported once"] = async (world) => {

@@ -13,8 +13,9 @@ import type { Attempt } from "../tasks/attempt.js";
 import type { Cluster, Node } from "../transport/cluster.js";
 import { outageStatus } from "../transport/foreign.js";
 import { ConnectError } from "../transport/tls.js";
-import { OpenRequests, refuseCall, sendUntilAdmitted } from "./tool-resends.js";
+import { OpenRequests, refuseNewCall, sendUntilAdmitted } from "./tool-resends.js";
 import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
+import { checkPathOf, noteRefusal } from "./wait-checks.js";
 
 const taskKeyFormat = 7; // the first ledger format whose nodes all accept task keys
 const keyHeaders = ["authorization", "x-api-key", "api-key", "x-goog-api-key", "private-token"];
@@ -88,12 +89,14 @@ interface Call {
 
 async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean): Promise<Response> {
   const { attempt } = frame;
-  if (frame.parked) return refuseCall(frame, call.body);
+  if (frame.parked) return refuseNewCall(frame, call.body);
   attempt.proxyCallers.add(frame.prefix);
   const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const canWait = call.request.method === "POST" && attempt.releasable;
   const response = await (canWait ? sendUntilAdmitted(frame, call, isCancelled, send) : send());
   const wait = response.headers.get(waitHeader);
+  const check = (): Promise<Response> => forward({ ...call, path: checkPathOf(call.path) }, attempt, new Scope(attempt.held));
+  noteRefusal(frame, response, wait === "limit" || wait === "approval", check);
   const hasLostSession = response.status === 404 && call.request.headers.has("mcp-session-id");
   await noteWait(frame, hasLostSession ? sessionEnded : wait, Number(response.headers.get("retry-after-ms")));
   // An MCP client would return the outage as the tool's result.

@@ -57,12 +57,14 @@ export function hasUnsavedCalls(frame: Frame): boolean {
   return calls !== undefined && (calls.hasUnsaved || calls.inFlight > 0);
 }
 
-export function hasCallInFlight(frame: Frame): boolean {
-  return (callsByFrame.get(frame)?.inFlight ?? 0) > 0;
+/** Takes the place of a call that is not sent, because another call of the frame has ended the attempt. */
+export function refuseNewCall(frame: Frame, body: Buffer): Promise<never> {
+  const isToolCall = messageOf(body).jsonrpc !== undefined;
+  if (frame.awaitsTool) return frame.journal.parked.refuseAgain(frame, isToolCall);
+  return refuseCall(frame, body);
 }
 
-/** Takes the place of a call that is not sent, because another call of the frame has ended the attempt. */
-export function refuseCall(frame: Frame, body: Buffer): Promise<never> {
+function refuseCall(frame: Frame, body: Buffer): Promise<never> {
   frame.journal.parked.stop(frame);
   return frame.journal.parked.refuse(frame, messageOf(body).jsonrpc !== undefined);
 }

@@ -5,24 +5,29 @@
 //
 // - A refused tool call throws, so that its function unwinds. The function's outcome is discarded, and it can start no
 //   further call or operation, so a `catch` cannot continue with the refusal.
+// - A second tool call of a function that has caught that error stays pending, because a loop would otherwise repeat its
+//   unproxied calls. Once the function has ended, such a call is a job that it has left in a queue, and throws.
 // - A waiting step never throws into the code around it, whose `catch` would take the wait for a failure. If that code is
-//   a step too and other steps make no progress, it may hold their lock. The waiting step is then tried again in place.
+//   a step too, it may hold the lock of other steps. While those run, the waiting step is tried again in place, but only
+//   once the proxy has said that its wait is over.
 
 import { current, frameOf } from "../core/current.js";
 import { setImmediate } from "../core/real-timers.js";
 import { pause } from "../core/timers.js";
-import { hasCallInFlight, hasUnsavedCalls } from "../proxy/tool-resends.js";
+import { hasUnsavedCalls } from "../proxy/tool-resends.js";
 import { SuspendedError } from "../proxy/tool-waits.js";
+import { waitCheckOf } from "../proxy/wait-checks.js";
 import { release, type Settlement } from "../tasks/outcome.js";
 import { causesOf } from "../tasks/step-errors.js";
 import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
 
-/** How long no step may have finished before a waiting one is tried again. It doubles with each such try. */
-export const stallMs = 10_000;
-const maxStallMs = 5 * 60_000;
-/** In one frame. Later calls stay pending, which stops a loop that catches every error. */
-export const maxRejections = 1000;
+/** How often a waiting step asks whether its wait is over. */
+const checkMs = 2000;
+/** How many model calls and operations throw in a function that has caught a refusal. It allows for a client's retries. */
+const maxCaughtRejections = 10;
+/** How many calls throw that a function has left behind. Later ones stay pending. */
+const maxRejections = 1000;
 
 export const pending = (): Promise<never> => new Promise(() => {});
 const isWithin = (frame: Frame | undefined, outer: Frame): boolean => frame !== undefined && (frame === outer || isWithin(frame.parent, outer));
@@ -39,10 +44,9 @@ export function callerAwaitsTool(): boolean {
 
 export class ParkedSteps {
   private readonly openTries = new Set<Frame>();
-  private endedTries = 0;
   private readonly rejections = new Map<Frame, number>();
-  /** By the step's prefix. */
-  private readonly stallMs = new Map<string, number>();
+  /** Resolved when the frame's function has ended. */
+  private readonly unwindings = new Map<Frame, { promise: Promise<void>; resolve(): void }>();
 
   constructor(private readonly journal: Journal) {}
 
@@ -52,7 +56,6 @@ export class ParkedSteps {
 
   endTry(inner: Frame): void {
     this.openTries.delete(inner);
-    this.endedTries++;
   }
 
   /** Makes the frame's code wait for the next attempt. The default is for code that only follows another call's wait. */
@@ -63,53 +66,68 @@ export class ParkedSteps {
     void this.journal.waits.park(frame, settlement);
   }
 
-  /** Returns the outcome of a stopped frame's call or operation. A step's tool call always throws, because other tasks may
+  /** Returns the outcome of a call that has stopped the frame. A step's tool call always throws, because other tasks may
    * share its lock, and an MCP client would reject it when it is closed. The others throw only if a step may need that. */
-  async refuse(frame: Frame, isToolCall: boolean): Promise<never> {
+  refuse(frame: Frame, isToolCall: boolean): Promise<never> {
+    const mayBlock = (isToolCall && frame.parent !== undefined) || this.runsOutside(frame.parent && frame);
+    return mayBlock ? Promise.reject(new SuspendedError()) : pending();
+  }
+
+  /** Returns the outcome of a call or operation that starts after the frame has stopped. */
+  async refuseAgain(frame: Frame, isToolCall: boolean): Promise<never> {
     const count = (this.rejections.get(frame) ?? 0) + 1;
     this.rejections.set(frame, count);
-    const mayBlock = (isToolCall && frame.parent !== undefined) || this.runsOutside(frame.parent && frame);
-    if (!mayBlock || count > maxRejections) return pending();
-    if (count > 1) await new Promise(setImmediate);
-    throw new SuspendedError();
+    const mayBeLoop = isToolCall || count > maxCaughtRejections;
+    if (frame.parent && mayBeLoop) await this.unwindingOf(frame).promise;
+    // Outside a step, a tool call may be the job of any step, on a queue that has lost its context.
+    const limit = frame.parent ? maxRejections : this.openTries.size + (isToolCall ? 0 : maxCaughtRejections);
+    if (count > limit) return pending();
+    await new Promise(setImmediate);
+    return this.refuse(frame, isToolCall);
   }
 
   /** Takes the place of a try whose function has unwound. Resolves if the step must be tried again in this attempt. */
   afterUnwinding(inner: Frame, canRepeat = true): Promise<void> {
     this.stop(inner);
-    return canRepeat ? this.untilStalled(inner) : pending();
+    this.unwindingOf(inner).resolve();
+    return canRepeat ? this.untilWaitIsOver(inner, waitCheckOf(inner)) : pending();
   }
 
   /** The same for a closed try of a step inside another, whose error defers the task. `inner` is a new frame of that step. */
   async afterDeferral(tried: Frame, inner: Frame, settlement: Settlement): Promise<void> {
     void this.journal.waits.park(inner, settlement);
-    await (hasUnsavedCalls(tried) ? pending() : this.untilStalled(inner));
+    await (hasUnsavedCalls(tried) ? pending() : this.untilWaitIsOver(inner, waitCheckOf(tried)));
   }
 
   /** Ends the attempt for an operation that the cluster does not admit now. Resolves if the caller must repeat the operation,
-   * because it is a step's function, which may hold a lock. */
+   * because it is a step's function, which may hold a lock. That repeats none of the program's code, so it needs no check. */
   async parkOperation(frame: Frame, settlement: Settlement): Promise<void> {
     const { waits } = this.journal;
     if (!frame.parent) return waits.park(frame, settlement);
     const operation = frame.forOperation();
     waits.busy(1);
-    await this.afterDeferral(operation, operation, settlement);
+    void waits.park(operation, settlement);
+    await this.untilWaitIsOver(operation, async () => true, Math.max(checkMs, 1000 * Number(Object(settlement).retry_after_seconds)));
     waits.busy(-1);
   }
 
-  private async untilStalled(inner: Frame): Promise<void> {
+  private unwindingOf(frame: Frame): { promise: Promise<void>; resolve(): void } {
+    let resolve = (): void => {};
+    const unwinding = this.unwindings.get(frame) ?? { promise: new Promise<void>((done) => { resolve = done; }), resolve };
+    this.unwindings.set(frame, unwinding);
+    return unwinding;
+  }
+
+  private async untilWaitIsOver(inner: Frame, isOver: (() => Promise<boolean>) | undefined, intervalMs = checkMs): Promise<void> {
     const { attempt, waits } = this.journal;
     const enclosing = inner.parent;
-    if (!enclosing?.parent || attempt.cluster.inMemory) return pending();
-    const ms = this.stallMs.get(inner.prefix) ?? stallMs;
-    for (let isStalled = false; !isStalled;) {
-      const { endedTries } = this;
-      await pause(ms, attempt.stopping);
-      if (waits.suspended || attempt.stopping.aborted) return pending();
-      const progresses = endedTries !== this.endedTries || [...this.openTries].some(hasCallInFlight);
-      isStalled = !progresses && this.runsOutside(enclosing) && this.canRepeat(inner);
-    }
-    this.stallMs.set(inner.prefix, Math.min(2 * ms, maxStallMs));
+    if (!isOver || !enclosing?.parent || attempt.cluster.inMemory) return pending();
+    const hasEnded = (): boolean => waits.suspended || attempt.stopping.aborted;
+    const isUseful = (): boolean => !hasEnded() && this.runsOutside(enclosing) && this.canRepeat(inner);
+    do {
+      await pause(intervalMs, attempt.stopping);
+      if (hasEnded()) return pending();
+    } while (!(isUseful() && await isOver() && isUseful()));
     this.openTries.delete(inner);
     for (let outer: Frame | undefined = inner; outer && inner.awaitsTool; outer = outer.parent) outer.parked--;
     waits.unpark(inner);
