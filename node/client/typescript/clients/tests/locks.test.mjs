@@ -14,6 +14,7 @@ import pLimit from "p-limit";
 import PQueue from "p-queue";
 import { App, UnavailableError } from "quorate";
 import { current } from "../../quorate/dist/core/current.js";
+import { maxCaughtRejections, maxRejections } from "../../quorate/dist/steps/parked.js";
 import { eventually, startCluster } from "./proxy/cluster.mjs";
 import { startProvider } from "./proxy/origins.mjs";
 import { host, serveHTTP } from "./servers.mjs";
@@ -333,6 +334,27 @@ cases["a loop that catches every error stops at its next tool call"] = async (wo
   await overcome(handles);
   assert.deepEqual([await resultOf(handles[0]), caught, world.refunds], ["refunded", 1, [1]]);
 };
+
+for (const [when, limit] of [["runs", maxCaughtRejections], ["has ended", maxRejections]]) {
+  cases[`a loop of operations comes to rest in a function that ${when}`] = async (world, c) => {
+    const overcome = await obstacles.approval(world);
+    const sibling = Promise.withResolvers();
+    c.after(() => sibling.resolve());
+    let caught = 0;
+    const handles = await world.start(async (t) => {
+      const refund = await refunderOf(t, world.name);
+      const loop = async () => {
+        for (; ; caught++) await t.saveStepCheckpoint(caught).catch(() => {});
+      };
+      const step = () => refund(1).catch(() => Promise.race([loop(), ...(when === "runs" ? [] : ["left"])]));
+      return Promise.all([t.step("refund", step), t.step("sibling", () => sibling.promise)]);
+    });
+    await eventually(() => assert.equal(caught, limit));
+    sibling.resolve();
+    await overcome(handles);
+    assert.deepEqual([caught, world.refunds], [limit, [1]]);
+  };
+}
 
 cases["the jobs that a step has left in a queue release it"] = async (world) => {
   const limit = pLimit(1);

@@ -25,9 +25,9 @@ import type { Journal } from "./journal.js";
 /** How often a waiting step asks whether its wait is over. */
 const checkMs = 2000;
 /** How many model calls and operations throw in a function that has caught a refusal. It allows for a client's retries. */
-const maxCaughtRejections = 10;
+export const maxCaughtRejections = 10;
 /** How many calls throw that a function has left behind. Later ones stay pending. */
-const maxRejections = 1000;
+export const maxRejections = 1000;
 
 export const pending = (): Promise<never> => new Promise(() => {});
 const isWithin = (frame: Frame | undefined, outer: Frame): boolean => frame !== undefined && (frame === outer || isWithin(frame.parent, outer));
