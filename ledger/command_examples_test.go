@@ -285,6 +285,8 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.EndBackoff{ID: id, Epoch: 7, By: "ann"},
 		&task.RecordRequests{Claim: by, Requests: []string{"a=1", "b=2"}},
 		&task.SetRevision{Claim: by, Revision: 3},
+		&task.RecallForCustomer{Recall: Recall{Fleet: "web", Key: "k1", Agent: "w1", Node: "n1", Instance: "i1"}, Customer: "cus_81"},
+		&task.SagaForCustomer{Saga: Saga{ID: id, Fleet: "web", Session: "s1", Steps: []TaskID{id}, By: "ledger", Cause: id}, Customer: "cus_81"},
 		&task.LendReservation{ID: id, AsOf: 9, Tasks: []TaskID{id}},
 		&task.RetryRun{OnNewState: task.IgnoreNewState, Command: &Retry{ID: id, By: "ann"}},
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, By: "ann"},

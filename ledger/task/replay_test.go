@@ -90,9 +90,29 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 		if i == n/2 || i == n*3/4 {
 			c = map[bool]shard.Command{true: &shard.AuditFormat{Version: shard.AuditFormatNow}, false: &shard.Format{Version: shard.FormatNow}}[i == n/2]
 		}
+		if i > n*3/4 || i%50 == 0 { // an earlier format rejects a customer
+			c = withCustomer(c, i)
+		}
 		log, at = append(log, c.Append(nil)), append(at, shard.At{Index: uint64(i/3 + 1), Term: 1, TimeMillis: now})
 	}
 	return log, at
+}
+
+// withCustomer gives most commands that create or find a task one of two customers. n selects the variant.
+func withCustomer(c shard.Command, n int) shard.Command {
+	customer := []string{"", "c1", "c2"}[n%3]
+	switch c := c.(type) {
+	case *Submit:
+		if n%7 == 0 {
+			return &RecallForCustomer{Recall{Fleet: c.Spec.Fleet, Key: c.Spec.Key, RequestHash: c.RequestHash}, customer}
+		}
+		c.Spec.Provenance = provenanceOfCustomer(customer)
+	case *Declare:
+		c.Spec.Provenance = provenanceOfCustomer(customer)
+	case *Saga:
+		return &SagaForCustomer{*c, customer}
+	}
+	return c
 }
 
 // replica is a state machine and the storage state for one run of a log.
@@ -369,7 +389,8 @@ func same(t *testing.T, a, b *replica) {
 	if !bytes.Equal(bytes.Join(a.journal.Records, nil), bytes.Join(b.journal.Records, nil)) {
 		t.Fatal("the journals differ")
 	}
-	for _, q := range []Query{{}, {Fleet: "f1", States: []shard.State{shard.StateCompleted, shard.StateReady}}, {Action: "lint", Agent: "w1"}} {
+	for _, q := range []Query{{}, {Fleet: "f1", States: []shard.State{shard.StateCompleted, shard.StateReady}}, {Action: "lint", Agent: "w1"},
+		{Customer: "c1", NoParent: true}} {
 		if x, y := checkList(t, a.s, q), checkList(t, b.s, q); !reflect.DeepEqual(x, y) {
 			t.Fatalf("lists of %+v differ: %d and %d tasks", q, len(x), len(y))
 		}

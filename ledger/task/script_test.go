@@ -102,6 +102,7 @@ func (s *script) spec() Spec {
 	if s.Has("parent") {
 		p.Parent = s.idOf(s.Args["parent"])
 	}
+	p.Provenance = provenanceOfCustomer(s.Text("customer", ""))
 	if v := s.Text("input", ""); v != "" {
 		p.Input = []byte(v)
 	}
@@ -145,6 +146,15 @@ func (s *script) command(name string) shard.Command {
 		return &EvictSettled{BeforeMillis: s.Num("before", s.Now+1), IDs: []shard.TaskID{id}}
 	case "evict":
 		return &Evict{BeforeMillis: s.Num("before", s.Now+1), IDs: []shard.TaskID{id}}
+	case "evict-keeping-key":
+		return &EvictEffects{BeforeMillis: s.Now + 1, Effects: []EvictedEffect{{ID: id}}}
+	case "recall-for-customer":
+		return &RecallForCustomer{Recall: *s.command("recall").(*Recall), Customer: s.Text("customer", "")}
+	case "saga-for-customer":
+		return &SagaForCustomer{Saga: *s.command("saga").(*Saga), Customer: s.Text("customer", "")}
+	case "key-send":
+		return &KeySend{KeyRef: KeyRef{"default", "vet:go", "chat"}, Name: "m", Value: []byte("1"), IdempotencyKey: s.Text("message", ""),
+			Task: submitOf(id, s.spec()).Append(nil)}
 	case "supersede-copy":
 		return &SupersedeCopy{ID: id, Fleet: "default", Key: s.Text("key", "")}
 	case "adopt-copy":
@@ -288,7 +298,7 @@ func (s *script) task(v *Task) string {
 
 func (s *script) list() string {
 	q := Query{Fleet: s.Text("fleet", ""), Action: s.Text("action", ""), Target: s.Text("target", ""), Agent: s.Text("agent", ""),
-		Session: s.Text("session", ""), Limit: int(s.Num("limit", 0))}
+		Session: s.Text("session", ""), Customer: s.Text("customer", ""), NoParent: s.Has("no-parent"), Limit: int(s.Num("limit", 0))}
 	if v := s.Text("after", ""); v != "" {
 		q.After = s.idOf(v)
 	}

@@ -76,6 +76,7 @@ type scene struct {
 	worker, helper, origin string // worker performs the task under test; origin is the task that a way prepared
 	lease                  api.Lease
 	handoff                string
+	customer, creator      string // of the tasks that a way submits
 }
 
 func newScene(t *testing.T, c *nodetest.Cluster, n int) *scene {

@@ -25,7 +25,7 @@ type start struct {
 }
 
 func (s *scene) spec() api.TaskSpec {
-	return api.TaskSpec{Action: action, Target: s.target, IdempotencyKey: s.target, LeaseSeconds: 600}
+	return api.TaskSpec{Action: action, Target: s.target, IdempotencyKey: s.target, LeaseSeconds: 600, Customer: s.customer, CreatorTaskID: s.creator}
 }
 
 func (s *scene) submit(spec api.TaskSpec) bool {
@@ -45,8 +45,11 @@ func (s *scene) allAccepted(verdicts []api.SubmitVerdict, err error) bool {
 
 // post sends a request in another protocol and reports whether the response has the given text.
 func (s *scene) post(path, want, body string, args ...any) bool {
-	_, response := s.Nodes[0].Fetch("POST", path, "", fmt.Sprintf(body, args...), "Content-Type", "application/json",
-		"Accept", "application/json, text/event-stream", "A2A-Version", "1.0")
+	headers := []string{"Content-Type", "application/json", "Accept", "application/json, text/event-stream", "A2A-Version", "1.0"}
+	if s.creator != "" {
+		headers = append(headers, api.CreatorHeader, s.creator)
+	}
+	_, response := s.Nodes[0].Fetch("POST", path, "", fmt.Sprintf(body, args...), headers...)
 	return strings.Contains(response, want)
 }
 
@@ -105,10 +108,17 @@ func (s *scene) acceptOffer() bool {
 	return true
 }
 
+// scheduledSpec returns a schedule's task, and the context in which to write the schedule.
+func (s *scene) scheduledSpec() (api.TaskSpec, context.Context) {
+	spec := s.spec()
+	spec.IdempotencyKey = ""
+	spec.CreatorTaskID = ""
+	return spec, api.WithCreator(s.t.Context(), s.creator)
+}
+
 // triggered reports whether an extra run of a new schedule creates a task.
 func triggered(s *scene) bool {
-	spec, ctx := s.spec(), s.t.Context()
-	spec.IdempotencyKey = ""
+	spec, ctx := s.scheduledSpec()
 	if !s.accepted(s.Admin.PutSchedule(ctx, api.Schedule{Name: s.target, Cron: "@yearly", Task: spec, Paused: new(true)})) {
 		return false
 	}
@@ -117,8 +127,7 @@ func triggered(s *scene) bool {
 
 // scheduled reports whether the first time of a new schedule creates a task.
 func scheduled(s *scene) bool {
-	spec, ctx := s.spec(), s.t.Context()
-	spec.IdempotencyKey = ""
+	spec, ctx := s.scheduledSpec()
 	got, err := s.Admin.PutSchedule(ctx, api.Schedule{Name: s.target, Cron: "@every 2s", Task: spec, Paused: new(true)})
 	if !s.accepted(nil, err) {
 		return false

@@ -37,12 +37,17 @@ func newRealLedger(b *testing.B) *retentionLedger {
 
 // add submits tasks, and cancels them if finished is true.
 func (l *retentionLedger) add(count int, finished bool, session func(int) string) {
+	l.addSpecs(count, finished, func(i int, s *ledger.Spec) { s.Session = session(i) })
+}
+
+func (l *retentionLedger) addSpecs(count int, finished bool, change func(int, *ledger.Spec)) {
 	var cmds []ledger.Command
 	for i := range count {
 		l.added++
 		id := ledger.NewTaskID(1, l.LedgerMillis(), l.added)
 		l.first = cmp.Or(l.first, id)
-		spec := ledger.Spec{Fleet: "default", Action: "run", Target: "job", Session: session(i), Guarantee: ledger.AtLeastOnce, LeaseMillis: 1000}
+		spec := ledger.Spec{Fleet: "default", Action: "run", Target: "job", Guarantee: ledger.AtLeastOnce, LeaseMillis: 1000}
+		change(i, &spec)
 		cmds = append(cmds, &ledger.Submit{ID: id, Spec: spec})
 		if finished {
 			cmds = append(cmds, &ledger.Cancel{ID: id, By: "bench"})
