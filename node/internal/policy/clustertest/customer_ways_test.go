@@ -142,3 +142,29 @@ func (s *scene) checkCustomer(customer string, earlier []api.Task) {
 		}
 	}
 }
+
+// A holder whose token has only the role agent names nothing, and its tasks still get its customer.
+func TestEveryCreationRouteKeepsTheCustomer(t *testing.T) {
+	for name, create := range creationRoutes {
+		t.Run(name, func(t *testing.T) {
+			inTeam(t, func(w *team) {
+				want := "cus_81"
+				if name == "message to a key" { // customers may share the key
+					want = ""
+				}
+				if got := w.Task(create(w.claimTaskOf("cus_81"), w.spec("part"))).Customer; got != want {
+					w.t.Errorf("the customer is %q, want %q", got, want)
+				}
+			})
+		})
+	}
+}
+
+func (w *team) claimTaskOf(customer string) holder {
+	root := w.submit(w.ann, api.TaskSpec{Action: "job", Target: "it", Customer: customer})
+	token := w.Token(api.NewToken{Name: "models", Roles: []string{api.RoleAgent}, FleetID: "pay"})
+	h := holder{attempt{w: w, cl: w.Nodes[0].ClientWith(token), agent: "model"}, token}
+	h.tool("claim_task", `"me":"model","can":["job:*"],"wait":5`)
+	h.Lease = new(w.Task(root)).AsLease()
+	return h
+}

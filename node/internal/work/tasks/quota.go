@@ -96,7 +96,7 @@ func (n *Tasks) withinQuota(ctx context.Context, id ledger.TaskID, retry func() 
 	if !n.Quotas.Limits(t.FleetID) || t.CompletedAt == nil || t.State == "completed" {
 		return retry() // the ledger rejects a retry in any other state
 	}
-	size := retryOverhead + len(t.FleetID) + len(t.Action) + len(t.Target) + len(t.Description) + len(t.IdempotencyKey) + len(t.SessionID) + len(t.Affinity) +
+	size := retryOverhead + len(t.FleetID) + len(t.Action) + len(t.Target) + len(t.Description) + len(t.IdempotencyKey) + len(t.SessionID) + len(t.Customer) + len(t.Affinity) +
 		len(t.Input) + len(t.Context) + len(t.Rollback) + len(t.Verify) + len(t.Approval) + len(t.Compliance) + len(t.Snapshot) + len(id)*len(t.After)
 	if m := n.TaskShard(id.Shard()); m != nil {
 		if stored, ok, err := m.Task(id); err == nil && ok {
