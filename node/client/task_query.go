@@ -28,7 +28,10 @@ func (c *Client) CountTasks(ctx context.Context, r api.TaskCountRequest) (api.Ta
 func taskQuery(f *api.TaskFilter) url.Values {
 	q := query("limit", strconv.Itoa(f.Limit), "last", strconv.Itoa(f.Last), "cursor", f.Cursor, "newest", onlyTrue(f.Newest),
 		"partial", onlyTrue(f.Partial), "rollback_failed", onlyTrue(f.RollbackFailed), "dead_letters", onlyTrue(f.DeadLetters),
-		"retrying", onlyTrue(f.Retrying))
+		"retrying", onlyTrue(f.Retrying), "no_parent", onlyTrue(f.NoParent))
+	if f.Customer != nil { // also an empty one, which the cluster refuses
+		q.Set("customer", *f.Customer)
+	}
 	for name, value := range map[string]string{ // query would omit the name "0"
 		"state": strings.Join(f.States, ","), "fleet_id": f.FleetID, "action": f.Action, "target": f.Target, "agent_id": f.AgentID,
 		"session_id": f.SessionID, "parent_task_id": f.ParentTaskID, "idempotency_key": f.IdempotencyKey, "key": f.Key, "id": f.ID,

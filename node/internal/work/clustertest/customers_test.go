@@ -35,8 +35,9 @@ func TestBatchAlternatesCustomers(t *testing.T) {
 		}
 		stream := c.Admin.Submitter()
 		defer stream.Close()
-		verdicts := slices.Concat(must(c.Admin.SubmitBatch(t.Context(), specs))(t), must(stream.Submit(t.Context(), specs))(t))
+		verdicts := slices.Concat(must(c.Admin.SubmitBatch(t.Context(), slices.Clone(specs)))(t), must(stream.Submit(t.Context(), specs))(t))
 		for i, v := range verdicts {
+			expect(t, fmt.Sprint("the replay of task ", i), v.Replayed, false)
 			expect(t, fmt.Sprint("the customer of task ", i), c.Task(v.TaskID).Customer, customers[i%len(customers)])
 		}
 		cancelled := must(c.Admin.Bulk(t.Context(), api.TaskFilter{Customer: new("bob")}, api.BulkRequest{Verb: api.BulkCancel}, nil))(t)
