@@ -261,6 +261,7 @@ type actionRunCmd struct {
 	Lease     time.Duration  `default:"60s" help:"Lease duration. If the lease is not renewed in time, the outcome becomes unknown."`
 	Fleet     string         `help:"Fleet (tenant) that owns the task."`
 	Session   string         `help:"Session ID."`
+	Customer  customerFlag   `env:"-" placeholder:"ID" help:"Customer under which the action is listed and charged. Default: that of the task whose command this is."`
 	termFlags `embed:""`
 	logsFlag  `embed:""`
 	JSON      bool     `name:"json" help:"Print the final verdict as JSON, including errors, instead of the result."`
@@ -311,7 +312,7 @@ func (c *actionRunCmd) intent(con console) (a api.ActionRequest, stdin []byte, e
 		return a, nil, errors.New("--stdin and --input - cannot both read standard input")
 	}
 	a = api.ActionRequest{AgentID: cmp.Or(c.Agent, callerName("")+"@"+logins.Hostname()), TaskSpec: api.TaskSpec{Action: action, Target: target, IdempotencyKey: string(c.Key),
-		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds()}}
+		Guarantee: c.Guarantee, Description: c.Desc, FleetID: c.Fleet, SessionID: c.Session, Customer: string(c.Customer), LeaseSeconds: c.Lease.Seconds()}}
 	if a.Input, err = readInput("--input", c.Input, con.in); err != nil {
 		return a, nil, err
 	}

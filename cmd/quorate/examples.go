@@ -52,7 +52,7 @@ var examples = map[string][]string{
 	"crew close":  {"quorate crew close TASK"},
 	"crew reply":  {`quorate crew reply "$TASK" "Use euros"`},
 
-	"task list":  {"quorate task list --state awaiting_approval", "quorate task list --dead-letters --by-cause", "quorate task list --capability shop:order --by-revision", "quorate task list --last 10"},
+	"task list":  {"quorate task list --state awaiting_approval", "quorate task list --dead-letters --by-cause", "quorate task list --capability shop:order --by-revision", "quorate task list --last 10", "quorate task list --customer cus_81 --no-parent --last 20"},
 	"task get":   {`quorate task get "$TASK" --json`, "quorate task get order-1234"},
 	"task purge": {"quorate task purge --action import --state cancelled --dry-run"},
 	"task cancel": {

@@ -46,6 +46,7 @@ type keyedSendCmd struct {
 	Name       string        `arg:"" help:"Name of the signal as which a run reads the message."`
 	Value      *string       `arg:"" optional:"" help:"JSON, plain text, @FILE, or - for standard input. Default: null."`
 	ID         keyFlag       `env:"-" name:"id" placeholder:"ID" help:"Idempotency key. Messages to one key with the same ID are delivered once."`
+	Customer   customerFlag  `env:"-" placeholder:"ID" help:"Customer of the key and its later runs. It must not differ from the one that the key has."`
 	StateTTL   time.Duration `env:"-" name:"state-ttl" help:"How long the state outlives the key's last run. Default: as the handler declares."`
 	Wait       bool          `env:"-" xor:"reply" help:"Wait for the run that reads the message, and show it."`
 	Stream     bool          `env:"-" xor:"reply" help:"Print the text that this run streams."`
@@ -60,7 +61,7 @@ func (c *keyedSendCmd) Run(ctx context.Context, con console, cl *client.Client) 
 	if err != nil {
 		return usageError{err}
 	}
-	in := api.KeyedSend{Task: api.TaskSpec{FleetID: c.Fleet, Action: action, Target: target}, Key: c.Key, Name: c.Name,
+	in := api.KeyedSend{Task: api.TaskSpec{FleetID: c.Fleet, Action: action, Target: target, Customer: string(c.Customer)}, Key: c.Key, Name: c.Name,
 		IdempotencyKey: string(c.ID), StateTTLSeconds: c.StateTTL.Seconds()}
 	if c.Value != nil {
 		if in.Value, err = readValue(*c.Value, con.in); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/client"
 )
 
@@ -55,6 +56,7 @@ type schedulePutCmd struct {
 	Paused        *bool         `env:"-" help:"Pause the schedule, or resume it with --paused=false."`
 	Input         string        `help:"Task input: JSON, @FILE, or - for standard input."`
 	Description   string        `help:"Human-readable description of each task."`
+	Customer      customerFlag  `env:"-" placeholder:"ID" help:"Customer of each task."`
 	Guarantee     string        `help:"Delivery guarantee: best_effort, at_least_once (default) or exactly_once."`
 	Priority      string        `help:"Priority: low, normal (default), high or critical."`
 	Lease         time.Duration `help:"Lease duration. The agent loses the task unless it renews within this time."`
@@ -73,7 +75,7 @@ The descriptors are @yearly, @annually, @monthly, @weekly, @daily, @midnight, @h
 
 func (c *schedulePutCmd) Run(ctx context.Context, con console, cl *client.Client) error {
 	submit := submitCmd{What: c.What, Input: c.Input, Description: c.Description, Guarantee: c.Guarantee, Priority: c.Priority,
-		Lease: c.Lease, MaxRetries: c.MaxRetries, termFlags: c.termFlags}
+		Lease: c.Lease, MaxRetries: c.MaxRetries, termFlags: c.termFlags, Customer: c.Customer}
 	if c.What == "" {
 		submit.What = c.Name
 	}
@@ -159,6 +161,9 @@ func (c *scheduleGetCmd) Run(ctx context.Context, con console, cl *client.Client
 
 func printSchedule(con console, s *api.Schedule) error {
 	lines := []string{fmt.Sprintf("overlap: %s, missed: %s, author: %s", s.Overlap, s.Missed, dash(s.Author))}
+	if s.Task.Customer != "" {
+		lines = append(lines, "customer: "+text.Shown(s.Task.Customer))
+	}
 	if isPaused(s) {
 		lines = append(lines, "paused")
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ type taskFilterFlags struct {
 	Target        string         `filter:"" env:"-" xor:"target" help:"Filter by target."`
 	Agent         string         `filter:"" help:"Filter by agent."`
 	Session       string         `filter:"" help:"Filter by session."`
+	Customer      customerFlag   `filter:"" env:"-" placeholder:"ID" help:"Filter by customer."`
+	NoParent      bool           `filter:"" env:"-" help:"Only tasks without a parent. Forks and the tasks that handlers submit have none."`
 	Parent        string         `filter:"" task:"" env:"-" placeholder:"ID" help:"Only the children of this task."`
 	Key           string         `filter:"" env:"-" help:"Filter by idempotency key."`
 	Error         string         `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error, ignoring case."`
@@ -45,7 +48,7 @@ func (f *taskFilterFlags) filter(now time.Time) api.TaskFilter {
 	return api.TaskFilter{States: taskStates(f.State), FleetID: f.Fleet, Action: action, Target: target, AgentID: f.Agent, SessionID: f.Session,
 		ParentTaskID: f.Parent, Key: f.Key, Error: f.Error, Cause: f.Cause, Text: f.Text, Search: f.Search,
 		Since: f.Since.at(now), Until: f.Until.at(now), FinishedSince: f.FinishedSince.at(now), FinishedUntil: f.FinishedUntil.at(now),
-		Retrying: f.Retrying, RollbackFailed: f.Failed, DeadLetters: f.Dead}
+		Retrying: f.Retrying, RollbackFailed: f.Failed, DeadLetters: f.Dead, Customer: f.Customer.orNil(), NoParent: f.NoParent}
 }
 
 // taskStates translates the column names of "quorate status" into states.
@@ -75,6 +78,29 @@ func (c *capabilityFlag) Decode(ctx *kong.DecodeContext) error {
 	}
 	_, _, err := api.SplitCapability(string(*c))
 	return err
+}
+
+// customerFlag is the ID of a customer. It has no variable: agent run sets QUORATE_CUSTOMER for its command, whose
+// submissions inherit the customer in the cluster.
+type customerFlag string
+
+// Decode implements kong.MapperValue.
+func (c *customerFlag) Decode(ctx *kong.DecodeContext) error {
+	if err := ctx.Scan.PopValueInto("customer", (*string)(c)); err != nil {
+		return err
+	}
+	if *c == "" {
+		return errors.New("the customer is empty; check for an unset shell variable")
+	}
+	return nil
+}
+
+// orNil returns nil if the flag is not given.
+func (c *customerFlag) orNil() *string {
+	if *c == "" {
+		return nil
+	}
+	return new(string(*c))
 }
 
 // timeFlag is a date, a time or an age.

@@ -38,6 +38,7 @@ type submitCmd struct {
 	Fleet         string        `help:"Fleet (tenant) that owns the task."`
 	Sites         []string      `env:"-" placeholder:"PATTERN" help:"Submit the task to each site whose name matches, such as 'shop-*' or '*', and print one summary. Repeat the command with the same --key for the current results."`
 	Session       string        `help:"Session ID."`
+	Customer      customerFlag  `env:"-" placeholder:"ID" help:"Customer under which the task, and all that it causes, is listed and charged. Default: that of the task whose command this is, or of --parent."`
 	affinityFlags `embed:""`
 	limitFlags    `embed:""`
 	termFlags     `embed:""`
@@ -133,7 +134,7 @@ func (c *submitCmd) spec(in io.Reader) (api.TaskSpec, error) {
 func (c *submitCmd) options(in io.Reader) (api.TaskSpec, error) {
 	spec := api.TaskSpec{Description: c.Description, Guarantee: c.Guarantee, IdempotencyKey: string(c.Key),
 		Priority: c.Priority, After: c.After, FleetID: c.Fleet, SessionID: c.Session, LeaseSeconds: c.Lease.Seconds(),
-		Affinity: c.Affinity, AffinityWaitSeconds: c.AffinityWait.Seconds(), ParentTaskID: c.Parent}
+		Affinity: c.Affinity, AffinityWaitSeconds: c.AffinityWait.Seconds(), ParentTaskID: c.Parent, Customer: string(c.Customer)}
 	var err error
 	if spec.Input, err = readInput("--input", c.Input, in); err != nil {
 		return spec, err
@@ -381,6 +382,9 @@ func showTask(con console, t api.Task, err error, wantJSON bool) error {
 	rows = append(rows, historyRows(&t)...)
 	if t.ParentTaskID != "" {
 		rows = append(rows, []string{"parent", t.ParentTaskID})
+	}
+	if t.Customer != "" {
+		rows = append(rows, []string{"customer", text.Shown(t.Customer)})
 	}
 	if t.Affinity != "" || t.AffinityWaitSeconds > 0 {
 		rows = append(rows, []string{"affinity", formatAffinity(&t.TaskSpec)})

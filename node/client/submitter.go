@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -30,6 +31,8 @@ type Submitter struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 	wake   chan struct{} // capacity 1
+
+	knowsCustomers atomic.Bool // the cluster has reached api.CustomerFormat
 
 	mu struct {
 		sync.Mutex
@@ -89,6 +92,9 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 	}
 	keys, once := assignKeys(specs)
 	send := func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
+		if refusals, err := s.refuseUnknownCustomers(ctx, specs); refusals != nil || err != nil {
+			return refusals, err
+		}
 		if keys.shardFull { // the stream does not carry spare keys
 			if verdicts, err := s.c.postTasks(ctx, specs, &keys); err == nil {
 				return verdicts, nil
@@ -104,6 +110,29 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 			}
 			return v.Error
 		}, keys.revise)
+}
+
+// refuseUnknownCustomers returns a verdict for each task if one has a customer that the cluster cannot store yet, and
+// otherwise nil. Unlike an HTTP route, the stream of an older node would drop the field and accept the task.
+func (s *Submitter) refuseUnknownCustomers(ctx context.Context, specs []api.TaskSpec) ([]api.SubmitVerdict, error) {
+	hasCustomer := false
+	for i := range specs {
+		hasCustomer = hasCustomer || specs[i].Customer != ""
+	}
+	if !hasCustomer || s.knowsCustomers.Load() {
+		return nil, nil
+	}
+	view, err := s.c.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if view.Format != nil && view.Format.Current >= api.CustomerFormat {
+		s.knowsCustomers.Store(true)
+		return nil, nil
+	}
+	refusal := api.Errorf(503, 5, "upgrade_not_finished", api.RetryLater, "a task's customer needs ledger format %d", api.CustomerFormat).
+		WithHint("upgrade every node; `quorate cluster format` shows what delays the upgrade")
+	return slices.Repeat([]api.SubmitVerdict{{Error: refusal}}, len(specs)), nil
 }
 
 // withCreator returns specs with a default creator, because a stream has no header per task. It does not modify specs.
@@ -193,7 +222,7 @@ func sizeOf(t *api.TaskSpec) int {
 	n := specBytes + len(t.Action) + len(t.Target) + len(t.IdempotencyKey) + len(t.FleetID) + len(t.SessionID) + len(t.ParentTaskID) + len(t.Description) +
 		len(t.Input) + len(t.Context) + len(t.Rollback) + len(t.Verify) + len(t.Approval) + len(t.Compliance) + len(t.Snapshot) + len(t.Gate) +
 		len(t.Priority) + len(t.Guarantee) + len(t.OnDependencyFailure) + len(t.Traceparent) + len(t.Tracestate) + len(t.Affinity) +
-		len(t.CreatorTaskID)
+		len(t.CreatorTaskID) + len(t.Customer)
 	for _, id := range t.After {
 		n += len(id) + 6
 	}

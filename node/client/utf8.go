@@ -13,7 +13,7 @@ func validateUTF8(specs ...api.TaskSpec) error {
 	for i := range specs {
 		s := &specs[i]
 		for _, x := range [...]struct{ field, text string }{{"action", s.Action}, {"target", s.Target}, {"idempotency_key", s.IdempotencyKey},
-			{"description", s.Description}, {"fleet_id", s.FleetID}, {"session_id", s.SessionID}, {"affinity", s.Affinity}} {
+			{"description", s.Description}, {"fleet_id", s.FleetID}, {"session_id", s.SessionID}, {"affinity", s.Affinity}, {"customer", s.Customer}} {
 			if f := text.UTF8(x.text); f != nil {
 				which := ""
 				if len(specs) > 1 {

@@ -42,6 +42,8 @@ type Attempt struct {
 	Handoff *api.Told
 	// RunKey is the key of a [Keyed] run, as passed to [Declared.Send].
 	RunKey string
+	// Customer is the task's customer, or "". Its children, submissions and proxied calls inherit it.
+	Customer string
 	// Revision is the one with which the run began, or 0; see the option [Revision].
 	Revision int
 
@@ -73,7 +75,7 @@ type Attempt struct {
 func newAttempt(app *App, agent string, l api.Lease, slotsChanged func()) *Attempt {
 	a := &Attempt{ID: l.TaskID, AgentID: agent, Capability: l.Action + ":" + l.Target, Number: l.Attempt, Epoch: l.Epoch,
 		Key: l.IdempotencyKey, Context: l.Context, Fleet: l.FleetID, Session: l.SessionID, Parent: l.ParentTaskID,
-		Affinity: l.Affinity, Traceparent: l.Traceparent, Pitfalls: l.Pitfalls, Handoff: l.Handoff,
+		Affinity: l.Affinity, Customer: l.Customer, Traceparent: l.Traceparent, Pitfalls: l.Pitfalls, Handoff: l.Handoff,
 		app: app, lease: l, slotsChanged: slotsChanged}
 	if l.KeptSteps != nil {
 		a.log.replaying = len(l.KeptSteps.Steps) > 0

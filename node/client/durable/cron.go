@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -42,6 +43,7 @@ func (d *Declared[In, Out]) putSchedule(ctx context.Context) error {
 	}
 	in := s.schedule
 	s.spec.Input = nil
+	s.spec.Customer = cmp.Or(in.Task.Customer, s.spec.Customer)
 	in.Name, in.FleetID, in.Task = s.spec.Action+":"+s.spec.Target, d.app.fleet, s.spec
 	_, err = d.app.client.PutSchedule(ctx, in)
 	return d.app.tolerateForbidden("schedule", in.Name, err)

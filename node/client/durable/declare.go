@@ -53,6 +53,8 @@ func declare[In, Out any](app *App, capability string, base api.TaskSpec, u use,
 		app.onStart(d.putSchedule)
 	} else if s.schedule.Overlap != "" || s.schedule.Missed != "" {
 		panic("durable: " + capability + ": the options Overlap and Missed need the option Cron")
+	} else if s.schedule.Task.Customer != "" {
+		panic("durable: " + capability + ": the option Customer has no effect without Cron; pass it to Submit, Call or Send")
 	}
 	return d
 }
@@ -191,6 +193,9 @@ func (d *Declared[In, Out]) settings(in In, u use, options []Option) (s settings
 		if s.spec.IdempotencyKey = s.keyOf(in); s.spec.IdempotencyKey == "" {
 			return s, fmt.Errorf("durable: the function of KeyBy must take a %T and return a non-empty key", in)
 		}
+	}
+	if err := s.deriveCustomer(in); err != nil {
+		return s, err
 	}
 	if d.limit != nil {
 		s.spec.Limit, err = d.limit.of(in, s.spec.Input)

@@ -31,6 +31,7 @@ const (
 	forSend    // Handle.Signal and Declared.Send
 	forKeyed   // together with forHandler
 	forSignals // together with forSignal
+	forMessage // Declared.Send, together with forSend
 
 	forDeclaration = forHandler | forRemote
 	forTask        = forDeclaration | forSubmit | forChild | forChildren
@@ -45,7 +46,8 @@ type settings struct {
 	limit       *declaredLimit
 	schedule    api.Schedule
 	keyOf       func(input any) string
-	undo        func(name string) Wait
+	customerOf  func(input any) string
+	undo        func(name, customer string) Wait
 	detached    bool
 	timeout     *float64 // in seconds
 	question    api.Question

@@ -75,8 +75,15 @@ type submissionMatch struct {
 }
 
 func (l *requestLog) matchSubmission(ctx context.Context, spec *api.TaskSpec) submissionMatch {
-	digest := l.submissionDigest(ctx, spec)
+	plain := l.submissionDigest(ctx, spec)
+	digest := plain
+	if spec.Customer != "" {
+		digest = l.digest(ctx, spec.IdempotencyKey, plain, spec.Customer)
+	}
 	id := l.replay(digest)
+	if id == "" && digest != plain { // a deploy that adds the customer must not repeat the submission
+		id = l.replay(plain)
+	}
 	if id == "" {
 		return submissionMatch{key: digest}
 	}

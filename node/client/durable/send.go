@@ -20,7 +20,7 @@ import (
 // Send appends a message to the mailbox of a key, and starts a run of the [Keyed] handler if none is open. A full
 // mailbox is retried for the app's patience.
 //
-// Its only option is [Key], the message's idempotency key. Pass it to be able to repeat the call after
+// Its options are [Customer] and [Key], the message's idempotency key. Pass a key to be able to repeat the call after
 // [client.ErrNoAnswer]. In a handler the call is a step, so a replay does not repeat it, and a rejection is a [*StepError].
 func (d *Declared[In, Out]) Send(ctx context.Context, key, name string, value any, options ...Option) (*Message[Out], error) {
 	in, err := d.sendRequest(ctx, key, name, value, options)
@@ -51,7 +51,7 @@ func (d *Declared[In, Out]) sendRequest(ctx context.Context, key, name string, v
 	if s.needsInput() {
 		return in, errors.New("durable: a message has no input for KeyBy or a limit's key; declare the capability without them")
 	}
-	if err := s.set(forSend, options); err != nil {
+	if err := s.set(forSend|forMessage, options); err != nil {
 		return in, err
 	}
 	in = api.KeyedSend{Task: s.spec, Key: key, Name: name, IdempotencyKey: s.spec.IdempotencyKey, StateTTLSeconds: s.stateTTL.Seconds()}

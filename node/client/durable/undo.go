@@ -19,7 +19,7 @@ import (
 // is nothing to undo. Inside a step's function, any name works and the enclosing step counts as undone too. Calling
 // Undo in an [Effect] or in an undo task fails that task. For a child with a [Key], use [UndoWith].
 func Undo[In, Out any](ctx context.Context, name string, task *Declared[In, Out], in In) error {
-	w := task.undoWait(name, in)
+	w := task.undoWait(name, in, "")
 	s, err := beginUndo(ctx, name, &w)
 	if err != nil {
 		return err
@@ -32,10 +32,11 @@ func Undo[In, Out any](ctx context.Context, name string, task *Declared[In, Out]
 }
 
 // UndoWith is [Undo] as an option of [Call], [Start] or [StartChild]. The cluster saves the undo and the call together,
-// so a workflow that ends before the call cannot undo the child of another workflow with the same [Key].
+// so a workflow that ends before the call cannot undo the child of another workflow with the same [Key]. The undo task
+// has the call's [Customer].
 func UndoWith[In, Out any](task *Declared[In, Out], in In) Option {
 	return option{forChild, undoWithMisplaced, func(s *settings) error {
-		s.undo = func(name string) Wait { return task.undoWait(name, in) }
+		s.undo = func(name, customer string) Wait { return task.undoWait(name, in, customer) }
 		return nil
 	}}
 }
@@ -43,8 +44,12 @@ func UndoWith[In, Out any](task *Declared[In, Out], in In) Option {
 const undoWithMisplaced = "the option UndoWith applies only to Call, Start and StartChild; call Undo before the step instead"
 
 // undoWait describes the undo step of the step name.
-func (d *Declared[In, Out]) undoWait(name string, in In) Wait {
-	w := d.wait(name+api.UndoSuffix, in, forChild, nil)
+func (d *Declared[In, Out]) undoWait(name string, in In, customer string) Wait {
+	var options []Option
+	if customer != "" {
+		options = append(options, Customer(customer))
+	}
+	w := d.wait(name+api.UndoSuffix, in, forChild, options)
 	if w.err != nil {
 		return w
 	}
@@ -74,7 +79,7 @@ func (w *Wait) claimOwnUndo(ctx context.Context) error {
 	if w.undo == nil {
 		return nil
 	}
-	undo := w.undo(w.name)
+	undo := w.undo(w.name, w.request.Task.Customer)
 	s, err := beginUndo(ctx, w.name, &undo)
 	if err != nil {
 		return err

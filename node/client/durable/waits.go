@@ -27,8 +27,8 @@ type Wait struct {
 	parked     bool                                          // an earlier run has abandoned this wait for a signal
 	err        error
 
-	undo        func(name string) Wait // see UndoWith
-	claimedUndo *Wait                  // its result, with the full name in its request
+	undo        func(name, customer string) Wait // see UndoWith
+	claimedUndo *Wait                            // its result, with the full name in its request
 }
 
 // Sleep returns after d on the cluster's clock, counted from the first attempt that reached it.
@@ -131,7 +131,11 @@ func (d *Declared[In, Out]) wait(name string, in In, u use, options []Option) Wa
 		return Wait{err: client.Permanent(fmt.Errorf("%w (step %q)", err, name))}
 	}
 	spec := &set.spec
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", spec.Action, spec.Target, spec.IdempotencyKey, spec.Input))
+	identity := fmt.Appendf(nil, "%q %q %q %s", spec.Action, spec.Target, spec.IdempotencyKey, spec.Input)
+	if spec.Customer != "" {
+		identity = fmt.Appendf(identity, " %q", spec.Customer)
+	}
+	sum := sha256.Sum256(identity)
 	return Wait{name: name, kind: api.StepChild, prepare: d.putLimit, keyWarning: d.keyWarning, outageWait: set.outageWait, undo: set.undo, check: func() error { return checkPayload("input", in) },
 		request: api.StepRequest{Task: spec, Detached: set.detached, Fingerprint: hex.EncodeToString(sum[:16])}}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"time"
 
@@ -68,7 +69,8 @@ func Perform(ctx context.Context, cfg ActionConfig) (api.ActionVerdict, error) {
 	lease := api.Lease{TaskID: v.TaskID, Epoch: v.Epoch, FleetID: cfg.Action.FleetID, Action: cfg.Action.Action, Target: cfg.Action.Target,
 		Input: cfg.Action.Input, Context: cfg.Action.Context, Guarantee: v.Guarantee, Attempt: 1, LeaseSeconds: v.LeaseSeconds,
 		IdempotencyKey: v.IdempotencyKey, SessionID: cfg.Action.SessionID, Affinity: cfg.Action.Affinity, AttemptTimeoutSeconds: v.AttemptTimeoutSeconds}
-	if lease.Guarantee == "" { // older nodes do not return it
+	lease.Customer = cmp.Or(cfg.Action.Customer, os.Getenv("QUORATE_CUSTOMER")) // an action inherits that of the command's task
+	if lease.Guarantee == "" {                                                  // older nodes do not return it
 		lease.Guarantee = cfg.Action.Guarantee
 	}
 	s, state, err := cfg.Settle.RunAttempt(ctx, client.Attempt{AgentID: cfg.Action.AgentID, Lease: lease, Grace: cfg.Grace,

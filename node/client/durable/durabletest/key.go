@@ -49,7 +49,13 @@ func (c *cluster) keyOf(capability, name string) *key {
 }
 
 func (c *cluster) send(_ *task, _ *http.Request, in api.KeyedSend) any {
+	if refusal := customerConflict(in.Task.Customer, c.customerOf(in.Task.CreatorTaskID), "its creator"); refusal != nil {
+		return refusal
+	}
 	k := c.key(in.Task, in.Key)
+	if refusal := k.admit(in.Task.Customer); refusal != nil {
+		return refusal
+	}
 	i := slices.IndexFunc(k.messages, func(m *message) bool { return m.Key == in.IdempotencyKey })
 	if i < 0 {
 		i = len(k.messages)

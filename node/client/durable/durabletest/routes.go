@@ -1,6 +1,7 @@
 package durabletest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -195,6 +196,9 @@ func (c *cluster) submit(_ *task, _ *http.Request, body []byte) any {
 }
 
 func (c *cluster) submitOne(spec api.TaskSpec) api.SubmitVerdict {
+	if refusal := c.inherit(&spec, cmp.Or(c.customerOf(spec.CreatorTaskID), c.customerOf(spec.ParentTaskID))); refusal != nil {
+		return api.SubmitVerdict{Error: refusal}
+	}
 	switch old := c.byKey[spec.IdempotencyKey]; {
 	case old == nil:
 		return api.SubmitVerdict{TaskID: c.create(spec).TaskID}

@@ -142,7 +142,7 @@ func (t *task) verify(s api.Settlement) {
 	var hook api.Hook
 	if json.Unmarshal(t.Verify, &hook) == nil && hook.Action != "" {
 		effect := t.c.encode(map[string]any{"verify": t.TaskID, "idempotency_key": t.key(), "input": t.Input})
-		verifier := t.c.create(api.TaskSpec{Action: hook.Action, Target: t.Target, Context: effect})
+		verifier := t.c.create(api.TaskSpec{Action: hook.Action, Target: t.Target, Context: effect, Customer: t.Customer})
 		verifier.verifies, verifier.readyAt = t, t.c.after(s.RetryAfterSeconds)
 	}
 }
@@ -237,6 +237,10 @@ func (t *task) attach(s *step, q *api.StepRequest) (resumed bool) {
 	for n := 1; child != nil && child.undone; n++ {
 		spec.IdempotencyKey = roundKey(s.spec.IdempotencyKey, n)
 		child = t.c.byKey[spec.IdempotencyKey]
+	}
+	if refusal := t.c.inherit(&spec, t.Customer); refusal != nil {
+		t.fail(s, refusal.Code, refusal.Detail)
+		return false
 	}
 	if child != nil && child.parent == t && sameFields(child.Input, spec.Input) {
 		spec.Input = child.Input

@@ -119,6 +119,7 @@ func (t *task) startUndo(undo *step) {
 	}
 	spec := *undo.spec
 	spec.Context = t.c.encode(about)
+	spec.Customer = cmp.Or(t.Customer, spec.Customer)
 	hook := t.c.create(spec)
 	hook.isUndo = true
 	hook.stepName = undo.Name

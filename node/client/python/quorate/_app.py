@@ -134,6 +134,7 @@ class App:
         zone: str | None = None,
         overlap: Literal["skip", "allow"] | None = None,
         missed: Literal["last", "all", "none"] | None = None,
+        customer: str | None = None,
         keyed: bool = False,
         state_ttl: Duration | None = None,
         outage_wait: Duration | None = None,
@@ -143,6 +144,7 @@ class App:
         """Decorates the handler of "action:target". It may run more than once for a task.
 
         With cron, the worker creates a schedule that submits the task without an input. zone is an IANA name; default UTC.
+        customer is that of the scheduled tasks.
 
         A keyed handler is started by `send`, and runs once at a time for each key. Its input is the result of the key's last
         completed run, and at first the parameter's default or None. state_ttl deletes the state of a key that stays idle.
@@ -161,7 +163,7 @@ class App:
                 self._link, capability, defaults, {}, lambda: handler.result_type, limit, lambda: handler.input_type
             )
             task._keyed = keyed_fields
-            schedule = {**timing, "task": task._spec(None, {})} if timing else None
+            schedule = {**timing, "task": task._spec(None, {"customer": customer})} if timing else None
             self._add(task, {capability: handler})
             if schedule:
                 self._schedules[capability] = schedule
@@ -172,6 +174,8 @@ class App:
         timing = {k: v for k, v in {"cron": cron, "zone": zone, "overlap": overlap, "missed": missed}.items() if v is not None}
         if timing and cron is None:
             raise ValueError(f"{next(iter(timing))} has no effect without cron")
+        if customer is not None and cron is None:
+            raise ValueError("customer has no effect without cron; pass it to submit, call or send")
         if timing and "deadline" in defaults:
             raise ValueError("a scheduled task cannot have a deadline; use attempt_timeout")
         checked_revision(revision)
@@ -279,7 +283,10 @@ class App:
         return Handle(self._link, task_id)
 
     def tasks(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:
-        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, error, since="2h" and retrying=True."""
+        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, error, since="2h" and retrying=True.
+
+        customer selects one customer's tasks, and must not be empty or None. no_parent=True omits children.
+        """
         return block(list_tasks(self._link, limit, filters))
 
     async def tasks_async(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:

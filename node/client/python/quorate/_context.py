@@ -79,6 +79,8 @@ class _BaseContext:
         """The submitted context. For a verifier, it describes the effect, and for an undo task the step that it undoes."""
         self.fleet: str = lease.get("fleet_id", "")
         self.session: str = lease.get("session_id", "")
+        self.customer: str = lease.get("customer", "")
+        """The task's customer, or "". Its children, submissions and proxied calls inherit it."""
         self.parent: str = lease.get("parent_task_id", "")
         self.affinity: str = lease.get("affinity", "")
         self.traceparent: str = lease.get("traceparent", "")

@@ -78,9 +78,10 @@ def run(
     results: Mapping[Any, object] | None = None,
     within: Duration | None = None,
     revision: int | None = None,
+    customer: str | None = None,
 ) -> "Run[Out]":
     """Runs a task until it ends or waits for something that is not supplied. See the methods of Run for the options."""
-    started = Run(app, task, input, revision=revision)
+    started = Run(app, task, input, revision=revision, customer=customer)
     for name, values in (signals or {}).items():
         if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
             raise TypeError(f"signals[{name!r}] is {values!r}; use a list with the value of each signal")
@@ -104,15 +105,23 @@ class Run(Generic[Out]):
     """A task under test. Nothing runs until `resume`.
 
     With revision, the run counts as begun under that revision. By default it takes the one that its handler declares.
+    customer is that of the task, or of its key. The tasks that it causes inherit it.
     """
 
     def __init__(
-        self, app: App, task: Task[In, Out], input: In | None = None, *, key: str = "test", revision: int | None = None
+        self,
+        app: App,
+        task: Task[In, Out],
+        input: In | None = None,
+        *,
+        key: str = "test",
+        revision: int | None = None,
+        customer: str | None = None,
     ) -> None:
         self._app, self._cluster = app, MemoryCluster()
         self._deploys = 0
         self._declare()
-        spec = task._spec(input, {}, strict=True)
+        spec = task._spec(input, {"customer": customer}, strict=True)
         self._root = self._cluster.create(spec)
         self._root.revision = None if revision is None else checked_revision(revision)
         self._task = task

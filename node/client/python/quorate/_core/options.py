@@ -3,6 +3,7 @@
 import math
 import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, TypedDict
 
@@ -11,6 +12,8 @@ if TYPE_CHECKING:
 
 Duration: TypeAlias = float | str | timedelta
 """Seconds, a timedelta, or text such as "500ms", "1h30m" or "7d"."""
+
+MAX_CUSTOMER_BYTES = 128
 
 _UNITS = {"ms": 0.001, "s": 1, "m": 60, "h": 3600, "d": 86400}
 _TERM = r"(\d+(?:\.\d+)?)(ms|s|m|h|d)"
@@ -23,6 +26,18 @@ def seconds(duration: Duration) -> float:
     if not isinstance(value, int | float) or not 0 <= value < math.inf:
         raise ValueError(f"{duration!r} is not a duration: use seconds, a timedelta or text such as '30s' or '7d'")
     return value
+
+
+def checked_customer(customer: object) -> str:
+    with suppress(UnicodeError):  # the cluster would replace a lone surrogate, and so merge two customers
+        if isinstance(customer, str) and 0 < len(customer.encode()) <= MAX_CUSTOMER_BYTES:
+            return customer
+    raise ValueError(f"customer is {customer!r:.200}; use 1 to {MAX_CUSTOMER_BYTES} bytes of text, or omit it")
+
+
+def options_for(item: object, options: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the options of one item of a batch or a map, whose key and customer may be functions of the item."""
+    return {name: value(item) if name in ("key", "customer") and callable(value) else value for name, value in options.items()}
 
 
 class TaskOptions(TypedDict, total=False):
@@ -48,27 +63,30 @@ class _Placement(TaskOptions, total=False):
 
 
 class SubmitOptions(_Placement, total=False):
-    """Options of one submission."""
+    """Options of one submission. The task is listed and charged under its customer, which is by default its creator's."""
 
     key: str
     parent: str
+    customer: str | None
 
 
 class SubmitManyOptions(_Placement, total=False):
-    """Options that all tasks of a batch share. key is a function of the input."""
+    """Options that all tasks of a batch share. key is a function of the input, and customer may be one."""
 
     key: Callable[[Any], str]
     parent: str
+    customer: str | Callable[[Any], str] | None
 
 
 class CallOptions(_Placement, total=False):
     """Options of a child task. A detached child continues when its parent ends.
 
     outage_wait is how long a child without retry options retries an outage before it fails.
-    undo is the task that undoes the child, and gets the same input. Unlike with t.undo, it is saved together with the call.
+    undo is the task that undoes the child, and gets the same input and customer. Unlike with t.undo, it is saved with the call.
     """
 
     key: str
+    customer: str | None
     detached: bool
     outage_wait: Duration
     undo: "Task[Any, Any]"
@@ -78,6 +96,7 @@ class MapOptions(_Placement, total=False):
     """With a task, the options of its children; key is a function of the item. With a function, StepOptions and concurrency."""
 
     key: Callable[[Any], str]
+    customer: str | Callable[[Any], str] | None
     detached: bool
     outage_wait: Duration
     concurrency: int
@@ -125,6 +144,7 @@ _FIELDS: dict[str, tuple[str, Callable[[Any], object] | None]] = {
     "after": ("after", None),
     "parent": ("parent_task_id", None),
     "session": ("session_id", None),
+    "customer": ("customer", lambda customer: None if customer is None else checked_customer(customer)),
     "affinity": ("affinity", None),
     "description": ("description", None),
     "traceparent": ("traceparent", None),

@@ -6,6 +6,7 @@ Files:
     retries   the decision after a failed attempt
     recovery  the steps that run again, undo tasks and changed calls
     callbacks the URLs of t.callback, their signals, and what a retry does with them
+    customers the inheritance of a task's customer
     keys      keyed workflows: mailboxes, state and the order of runs
     guard     a keyed run that has restarted with a new state
     locks     reservations

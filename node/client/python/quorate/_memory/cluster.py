@@ -20,6 +20,7 @@ from .._steps.store import FINAL_STATES
 from .._transport.cluster import Cluster, Node, Raw
 from .._transport.tls import Trust
 from .callbacks import create_callback, discard_callback_signals, renew_callbacks
+from .customers import inherit, require_same
 from .guard import REPEAT_ERROR, find_repeat, is_inside_map, is_send
 from .keys import NEW_STATE_ERROR, Key
 from .locks import MemoryLocks
@@ -104,8 +105,7 @@ class MemoryCluster(Cluster):
                 raise QuorateError(verdict["error"])
             return verdict
         if path == "/v1/keyed/send":
-            index = self.key(body["task"], body["key"]).append(body["name"], body["value"], body["idempotency_key"])
-            return {"message": str(index)}
+            return self._send_keyed(body)
         if method == "GET" and url.path in ("/v1/keyed", "/v1/keyed/reply", "/v1/keyed/values"):
             return await self._read_key(url.path, dict(parse_qsl(url.query)), wait)
         task = self.tasks.get(task_id) or self._keys.get(unquote(task_id))
@@ -139,6 +139,14 @@ class MemoryCluster(Cluster):
 
     def key(self, spec: Json, name: str) -> Key:
         return self.keyed.setdefault((f"{spec['action']}:{spec['target']}", name), Key(name, spec))
+
+    def _send_keyed(self, body: Json) -> Json:
+        customer = body["task"].get("customer", "")
+        if creator := self.tasks.get(body["task"].get("creator_task_id", "")):
+            require_same(customer, creator.customer, "its creator")
+        key = self.key(body["task"], body["key"])
+        key.admit(customer)
+        return {"message": str(key.append(body["name"], body["value"], body["idempotency_key"]))}
 
     def advance_keys(self) -> bool:
         """Ends and starts runs, and delivers their messages. Returns whether anything has changed."""
@@ -176,10 +184,22 @@ class MemoryCluster(Cluster):
             await self.changed.wait()
 
     def _submit(self, spec: Json) -> Json:
+        origins = [self.tasks.get(spec.get(field, "")) for field in ("creator_task_id", "parent_task_id")]
+        try:
+            spec = self._with_customer(spec, next((task.spec for task in origins if task and task.customer), {}))
+        except QuorateError as error:
+            return {"error": error.args[0]}
         task = self._keys.get(spec["idempotency_key"]) or self.create(spec)
         if _request_of(task.spec) != _request_of(spec):
             return {"error": _rejection("idempotency_key_reused", "another task has this key", 422).args[0]}
         return {"task_id": task.id}
+
+    def _with_customer(self, spec: Json, origin: Json) -> Json:
+        """Raises QuorateError if the task's origin or its key belongs to another customer."""
+        spec = inherit(spec, origin)
+        if owner := self._keys.get(spec.get("idempotency_key", "")):
+            require_same(spec.get("customer", ""), owner.customer, "its key")
+        return spec
 
     async def _status(self, task: Record, wait: float) -> Json:
         while wait and task.state not in FINAL_STATES:
@@ -293,7 +313,12 @@ class MemoryCluster(Cluster):
         return step["kind"] != "question" or question_identity(step["question"]) == question_identity(request["question"])
 
     def _attach(self, task: Record, request: Json) -> None:
-        name, spec = request["name"], request["task"]
+        name = request["name"]
+        try:
+            spec = self._with_customer(request["task"], task.spec)
+        except QuorateError as error:
+            task.change(name, state="failed", error=error.args[0]["detail"], error_code=error.code)
+            return
         if child := self._take_rewound(task, name, spec):
             self._await_child(task, name, child)
             return
@@ -441,7 +466,8 @@ class MemoryCluster(Cluster):
             context = {"rollback": task.id, "step": undone_name(step), "idempotency_key": key}
             if "value" in target:
                 context["result"] = target["value"]
-            return self.create(step["task"] | {"context": context}, parent=task, step=step["name"], is_undo=True)
+            spec = inherit(step["task"] | {"context": context}, task.spec)
+            return self.create(spec, parent=task, step=step["name"], is_undo=True)
         return None
 
     def _leaves_to_others(self, task: Record, step: Json) -> bool:
@@ -592,7 +618,8 @@ class MemoryCluster(Cluster):
             if action := task.spec["verify"].get("action"):
                 key = task.spec.get("idempotency_key", task.id)
                 context = {"verify": task.id, "idempotency_key": key, "input": task.spec.get("input")}
-                verifier = self.create({"action": action, "target": task.spec["target"], "context": context}, verifies=task)
+                spec = inherit({"action": action, "target": task.spec["target"], "context": context}, task.spec)
+                verifier = self.create(spec, verifies=task)
                 verifier.ready_at = self.now + delay
             return
         task.error = body["error"]

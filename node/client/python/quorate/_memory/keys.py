@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from .._steps.history import Json
+from .customers import require_same
 from .guard import guard
 from .record import Record
 
@@ -58,6 +59,14 @@ class Key:
                 return index
         self.messages.append(Mail(name, value, idempotency_key))
         return len(self.messages) - 1
+
+    def admit(self, customer: str) -> None:
+        """Precedes a message. A key keeps its first customer while it has a state, an open run or unread messages."""
+        if self.state is None and not self.open and not self.unread():
+            self.spec = {name: value for name, value in self.spec.items() if name != "customer"}
+        require_same(customer, self.spec.get("customer", ""), "the key")
+        if customer:
+            self.spec = self.spec | {"customer": customer}
 
     def unread(self) -> list[Mail]:
         return [mail for mail in self.messages if not mail.owner]

@@ -71,6 +71,10 @@ class Record:
         return f"{self.spec['action']}:{self.spec['target']}"
 
     @property
+    def customer(self) -> str:
+        return str(self.spec.get("customer", ""))
+
+    @property
     def is_effect(self) -> bool:
         return self.spec.get("guarantee") == "exactly_once"
 

@@ -30,12 +30,12 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Se
 from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 
 from .._core import codec as _codec
 from .._core import round_trip as _round_trip
 from .._core.frames import Branch, Frame, enclosing, promise, racing
-from .._core.options import CallOptions, Duration, MapOptions, StepOptions, check_options, seconds
+from .._core.options import CallOptions, Duration, MapOptions, StepOptions, check_options, options_for, seconds
 from .._errors import (
     TIMED_OUT_PREFIX,
     PermanentError,
@@ -299,7 +299,7 @@ class Steps:
         options = options.copy()
         undo_task = options.pop("undo", None)
         child = self._child(name, task, input, options) | self._child_outage_wait(name, options, wait)
-        undo = [] if undo_task is None else await self._own_undo(name, undo_task, input)
+        undo = [] if undo_task is None else await self._own_undo(name, undo_task, input, options.get("customer"))
         with self.operations.open(name, "child", child["fingerprint"]) as frame:
             await self._open_children(frame, task, [child], undo)
             if not wait:  # returns the ID even if the child has failed by now, since another run might not see that yet
@@ -309,7 +309,7 @@ class Steps:
             await self._finished(frame)
             return self._value(frame.name, task._result_type())
 
-    async def _own_undo(self, name: str, task: Task[Any, Any], input: object) -> list[Json]:
+    async def _own_undo(self, name: str, task: Task[Any, Any], input: object, customer: str | None) -> list[Json]:
         """Names the step for a call's undo option. Returns the request that saves it, unless an earlier run has done so.
 
         The caller saves it together with the child, so that no child exists without its undo.
@@ -317,7 +317,7 @@ class Steps:
         parent, branch = self.operations.parent(), racing.get()
         if branch and (parent is None or parent.branch is not branch):
             raise self._store.fatal(f"the call {name!r} in t.first cannot have the undo option; call t.undo before t.first")
-        with self._open_undo(name, task, input) as (frame, child):
+        with self._open_undo(name, task, input, customer) as (frame, child):
             requests = await self._undo_requests(frame, task, child)
             if not requests:
                 await self._turn(frame)
@@ -330,8 +330,10 @@ class Steps:
             await self._turn(frame)
 
     @contextmanager
-    def _open_undo(self, name: str, task: Task[Any, Any], input: object) -> Iterator[tuple[Frame, Json]]:
-        child = self._child(name, task, input, {})
+    def _open_undo(
+        self, name: str, task: Task[Any, Any], input: object, customer: str | None = None
+    ) -> Iterator[tuple[Frame, Json]]:
+        child = self._child(name, task, input, {"customer": customer})
         child["task"].pop("deadline", None)  # it would count from now, although the undo may run much later
         if self._attempt.is_effect:
             raise self._store.fatal(f"invalid_step: an effect cannot declare the undo of {name!r}; declare it in its caller")
@@ -381,8 +383,9 @@ class Steps:
         if key is not None and not callable(key):
             raise self._store.fatal(f"the key of map {name!r} is {key!r}; use a function of the item")
         outage_wait = self._child_outage_wait(name, options)
+        options |= {"key": key} if key else {}
         children = [
-            self._child(f"{name}/{i}", task, item, options | ({"key": key(item)} if key else {})) | outage_wait
+            self._child(f"{name}/{i}", task, item, cast(CallOptions, options_for(item, options))) | outage_wait
             for i, item in enumerate(items)
         ]
         kind = "effect" if "guarantee" in task._terms else "child"
@@ -441,6 +444,8 @@ class Steps:
         except (TypeError, ValueError, OverflowError, RecursionError) as error:
             raise self._store.fatal(f"step {name!r} cannot call {task.capability}: {error}") from error
         identity = [task.capability, spec.get("idempotency_key", ""), spec.get("input")]
+        if "customer" in spec:
+            identity.append(spec["customer"])
         fingerprint = hashlib.sha256(json.dumps(identity, sort_keys=True).encode()).hexdigest()[:32]
         return {"task": spec, "detached": options.get("detached", False), "fingerprint": fingerprint}
 

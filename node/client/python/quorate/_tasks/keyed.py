@@ -193,7 +193,9 @@ class _ReplyReader:
 class Send(Generic[Out]):
     """One call of Task.send. In a handler it is a step, whichever thread or event loop calls it."""
 
-    def __init__(self, task: "Task[Any, Out]", key: str, name: str, value: object, idempotency_key: str | None) -> None:
+    def __init__(
+        self, task: "Task[Any, Out]", key: str, name: str, value: object, idempotency_key: str | None, customer: str | None = None
+    ) -> None:
         self._key = KeyHandle(task, key)
         _check_text("the message's name", name)
         if idempotency_key is not None:
@@ -202,7 +204,7 @@ class Send(Generic[Out]):
         self.address = f"{task.capability}\n{key}\n{name}"
         self.value = _codec.encode(value)
         self._attempt = calling_attempt()
-        spec = task._spec(None, {}) | self._key._fleet
+        spec = task._spec(None, {"customer": customer}) | self._key._fleet
         if task._keyed:  # the declared deadline counts from the start of each run
             spec.pop("deadline", None)
         if self._attempt:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, Literal
 from urllib.parse import urlencode
 
-from .._core.options import seconds
+from .._core.options import checked_customer, seconds
 from .._query import BulkResult
 from .._transport.link import Link
 
@@ -39,6 +39,8 @@ def _ages(filters: Mapping[str, FilterValue]) -> dict[str, float]:
 
 
 def _encode(link: Link, filters: Mapping[str, FilterValue], now: float) -> dict[str, str]:
+    if "customer" in filters:  # a missing ID must not select the tasks of all customers
+        checked_customer(filters["customer"])
     times = {name: datetime.fromtimestamp(now - age, UTC) for name, age in _ages(filters).items()}
     return ({"fleet_id": link.fleet} if link.fleet else {}) | {
         name: _text(times.get(name, value)) for name, value in filters.items()

@@ -66,11 +66,15 @@ class Requests:
         """Returns the values that earlier runs have recorded under a key, oldest first."""
         return self._saved.get(key, ())
 
-    def identify(self, *content: object) -> "Request":
-        """The request takes the outcome of an equal one of an earlier run. Each outcome is taken once."""
-        digest = digest_of(content + self._checkpoint)
+    def identify(self, *content: object, customer: str = "") -> "Request":
+        """The request takes the outcome of an equal one of an earlier run. Each outcome is taken once.
+
+        A record without a customer also matches, so that a deploy which adds the customer repeats no submission.
+        """
+        plain = digest_of(content + self._checkpoint)
+        digest = digest_of((plain, customer)) if customer else plain
         with self._lock:
-            if not (outcomes := self._saved.get(digest)):
+            if not (outcomes := self._saved.get(digest) or self._saved.get(plain)):
                 return Request(self, digest)
             outcome = outcomes.popleft()
             while replacements := self.values(f"!new:{outcome}"):

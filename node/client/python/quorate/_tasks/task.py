@@ -12,7 +12,7 @@ from .._core import codec as _codec
 from .._core import round_trip as _round_trip
 from .._core.caller import calling_attempt, origin
 from .._core.config import log
-from .._core.options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, seconds, spec_fields
+from .._core.options import Duration, SubmitManyOptions, SubmitOptions, TaskOptions, options_for, seconds, spec_fields
 from .._errors import UNCAUGHT_MARK, OutcomeUnknownError, QuorateError, TaskFailedError, UnavailableError, WaitTimeoutError
 from .._records import Event, Step, Ticket
 from .._rules import Limit
@@ -38,17 +38,18 @@ MAX_CANDIDATES = 10  # tasks that a lookup by key reads
 _TASK_ID = re.compile("t[0-9a-v]{26}")
 
 
-def _request_of(has_own_key: bool, *content: object) -> Request:
+def _request_of(has_own_key: bool, *content: object, customer: str = "") -> Request:
     """Only the handler's own code is recorded. A step saves its outcome, and the cluster deduplicates by key."""
     caller = origin()
     if has_own_key or not isinstance(caller, Attempt) or caller.is_effect or not caller.knows_outages:
         return UNRECORDED
-    return caller.requests.identify(*content)
+    return caller.requests.identify(*content, customer=customer)
 
 
 def _submission_request(spec: dict[str, Any]) -> Request:
     has_own_key = not isinstance(spec["idempotency_key"], _keys.GeneratedKey)
-    return _request_of(has_own_key, spec.get("fleet_id"), spec["action"], spec["target"], spec.get("input"))
+    content = spec.get("fleet_id"), spec["action"], spec["target"], spec.get("input")
+    return _request_of(has_own_key, *content, customer=spec.get("customer", ""))
 
 
 class Handle(PublishedValues, Generic[Out]):
@@ -426,16 +427,22 @@ class Task(Generic[In, Out]):
     ) -> list[Handle[Out] | Exception]:
         return await bridge(self._submit_many(self._submissions(inputs, options), self._fleet()))
 
-    def send(self, key: str, name: str, value: object = None, *, id: str | None = None) -> Message[Out]:
+    def send(
+        self, key: str, name: str, value: object = None, *, id: str | None = None, customer: str | None = None
+    ) -> Message[Out]:
         """Appends a message to the mailbox of a key, and starts a run if none is open. A repeated id is delivered once.
 
         A full mailbox is retried for the app's patience. After an UnavailableError, send again with its key as id.
         In a handler the call is a step, so a replay does not repeat it.
-        """
-        return Send(self, key, name, value, id).run()
 
-    async def send_async(self, key: str, name: str, value: object = None, *, id: str | None = None) -> Message[Out]:
-        return await Send(self, key, name, value, id).run_async()
+        A message inherits no customer. The first one that names a customer gives it to the key and its later runs.
+        """
+        return Send(self, key, name, value, id, customer).run()
+
+    async def send_async(
+        self, key: str, name: str, value: object = None, *, id: str | None = None, customer: str | None = None
+    ) -> Message[Out]:
+        return await Send(self, key, name, value, id, customer).run_async()
 
     @overload
     def handle(self, task_id: str) -> Handle[Out]: ...
@@ -502,13 +509,12 @@ class Task(Generic[In, Out]):
             raise TypeError(f"inputs is a {type(inputs).__name__}; pass a list with the input of each task")
         if "key" in options and not callable(options["key"]):
             raise TypeError(f"key is {options['key']!r}; each task needs its own, so pass a function of the input")
-        key = options.pop("key", None)
-        shared = cast(SubmitOptions, options)
+        shared = {name: value for name, value in options.items() if name not in ("key", "customer") or not callable(value)}
         spec_fields(shared, SubmitOptions)  # a bad option fails the call, not each item
         submissions = Submissions()
         for input in inputs:
             try:
-                spec = self._submission(input, {**shared, "key": key(input)} if key else shared)
+                spec = self._submission(input, cast(SubmitOptions, options_for(input, options)))
                 submissions.add(spec, _submission_request(spec))
             except Exception as error:
                 submissions.outcomes.append(error)

@@ -85,10 +85,11 @@ export interface TestRun<Out> {
 }
 
 /** Runs the task and its children until nothing more can happen.
- * With `revision`, the run counts as begun under that revision. By default it takes the one that its handler declares. */
-export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions & { key?: string; revision?: number } = {}): Promise<TestRun<Out>> {
-  const { key, revision, ...rest } = options;
-  const spec = toJSON((task as unknown as Declaration<In, Out>).spec(input, {})) as Spec;
+ * With `revision`, the run counts as begun under that revision. By default it takes the one that its handler declares.
+ * `customer` is that of the task, or of its key. The tasks that it causes inherit it. */
+export async function runTask<In, Out>(app: App, task: Task<In, Out>, input: In, options: TestOptions & { key?: string; revision?: number; customer?: string } = {}): Promise<TestRun<Out>> {
+  const { key, revision, customer, ...rest } = options;
+  const spec = toJSON((task as unknown as Declaration<In, Out>).spec(input, { customer })) as Spec;
   if (!performerFor(app["performers"], spec)) throw new TypeError(`the app has no handler for ${task.capability}`);
   return new Runner<Out>(app, spec, key, revision).resume(rest);
 }

@@ -22,12 +22,21 @@ function fromNow(duration: Duration | undefined): string | undefined {
 }
 
 export const taskOptionNames = ["retries", "retryDelay", "lease", "attemptTimeout", "deadline", "priority", "dataClass", "compliance"];
-export const submitOptionNames = [...taskOptionNames, "key", "delay", "after", "parent", "session", "affinity", "description", "traceparent"];
+export const submitOptionNames = [...taskOptionNames, "key", "delay", "after", "parent", "session", "customer", "affinity", "description", "traceparent"];
 
 /** Rejects a misspelled option, which plain JavaScript would ignore. */
 export function requireKnown(options: object, names: readonly string[]): void {
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown !== undefined) throw new TypeError(`unknown option "${unknown}"; use one of ${names.join(", ")}`);
+}
+
+const maxCustomerBytes = 128;
+
+export function checkedCustomer(customer: unknown): string {
+  const isText = typeof customer === "string" && !/\p{Surrogate}/u.test(customer); // the cluster would replace a lone surrogate, and so merge two customers
+  if (isText && customer !== "" && Buffer.byteLength(customer) <= maxCustomerBytes) return customer;
+  const given = typeof customer === "string" ? JSON.stringify(customer.slice(0, 200)) : String(customer);
+  throw new TypeError(`customer is ${given}; use 1 to ${maxCustomerBytes} bytes of text, or omit it`);
 }
 
 /** Translates options into API fields. The cluster validates the values. */
@@ -40,6 +49,7 @@ export function specFields(o: SubmitOptions): Record<string, unknown> {
     deadline: fromNow(o.deadline), not_before: fromNow(o.delay), priority: o.priority, after: o.after,
     compliance: o.dataClass === undefined ? o.compliance : { ...o.compliance, data_classification: o.dataClass },
     parent_task_id: o.parent, session_id: o.session, affinity: o.affinity, description: o.description, traceparent: o.traceparent,
+    customer: o.customer === undefined || o.customer === null ? undefined : checkedCustomer(o.customer),
   };
 }
 

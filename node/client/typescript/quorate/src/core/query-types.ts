@@ -11,7 +11,11 @@ export interface TaskFilter {
   target?: string;
   agent?: string;
   session?: string;
+  /** An empty or undefined value is an error, so that a missing ID cannot select the tasks of all customers. */
+  customer?: string;
   parent?: string;
+  /** Omits children. Forks and the tasks that handlers submit still match. */
+  noParent?: true;
   /** The idempotency key. */
   key?: string;
   /** A task ID, or at least its last six characters. */

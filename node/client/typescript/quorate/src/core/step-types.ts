@@ -49,15 +49,17 @@ export interface CallOptions extends Omit<SubmitOptions, "parent"> {
 }
 
 export interface Undoable<In> {
-  /** The task that undoes the child, and gets the same input. Unlike with `t.undo`, it is saved together with the call. */
+  /** The task that undoes the child, and gets the same input and customer. Unlike with `t.undo`, it is saved together with the call. */
   undo?: Task<In, unknown>;
 }
 
 export type CallArguments<In, Options = CallOptions> = undefined extends In ? [input?: In, options?: Options] : [input: In, options?: Options];
 
-export interface MapCallOptions<In> extends Omit<CallOptions, "key"> {
+export interface MapCallOptions<In> extends Omit<CallOptions, "key" | "customer"> {
   /** Returns the idempotency key of an item's child. */
   key?: (item: In, index: number) => string;
+  /** The customer of all children, or a function that returns that of an item's child. */
+  customer?: string | ((item: In, index: number) => string);
 }
 
 export interface AskOptions extends Identified {

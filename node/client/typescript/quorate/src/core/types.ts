@@ -112,6 +112,8 @@ export interface DeclareOptions<In> extends TaskOptions {
   missed?: "last" | "all" | "none";
   /** The input of the scheduled tasks. */
   input?: In;
+  /** The customer of the scheduled tasks. */
+  customer?: string;
 }
 
 export interface RequestOptions {
@@ -128,6 +130,8 @@ export interface SubmitOptions extends TaskOptions {
   after?: readonly string[];
   parent?: string;
   session?: string;
+  /** The task is listed and charged under this customer. Default: that of its creator or parent, from which it must not differ. */
+  customer?: string;
   affinity?: string;
   description?: string;
   traceparent?: string;
@@ -180,8 +184,9 @@ export interface DeclaredTask<In, Out> extends Task<In, Out> {
   submitMany(inputs: Iterable<In>, options?: SubmitManyOptions<In>): Promise<(Handle<Out> | Error)[]>;
   /** Appends a message to the mailbox of a key, and starts a run if none is open. Await it before a message that must follow.
    * A repeated `id` is delivered once. A full mailbox is retried for the app's patience; after an UnavailableError,
-   * send again with its `key` as `id`. In a handler the call is a step, so a replay does not repeat it. */
-  send(key: string, name: string, value?: unknown, options?: { id?: string }): Promise<Message<Out>>;
+   * send again with its `key` as `id`. In a handler the call is a step, so a replay does not repeat it.
+   * A message inherits no customer. The first one that names a `customer` gives it to the key and its later runs. */
+  send(key: string, name: string, value?: unknown, options?: { id?: string; customer?: string }): Promise<Message<Out>>;
   /** Returns the handle of a key of a keyed workflow. */
   handle(of: { key: string }): KeyHandle<Out>;
   handle(id: string): Handle<Out>;
@@ -289,6 +294,8 @@ export interface Context extends Steps {
   readonly context: unknown;
   readonly fleet: string;
   readonly session: string;
+  /** The task's customer, or "". Its children, submissions and proxied calls inherit it. */
+  readonly customer: string;
   readonly parent: string;
   readonly affinity: string;
   readonly traceparent: string;

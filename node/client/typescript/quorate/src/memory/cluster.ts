@@ -12,6 +12,7 @@ import type { Attempt, Lease } from "../tasks/attempt.js";
 import type { Settlement } from "../tasks/outcome.js";
 import { type CallOptions, Cluster, type Node } from "../transport/cluster.js";
 import { createCallback, discardCallbackSignals } from "./callbacks.js";
+import { customerConflict } from "./customers.js";
 import { findRepeat } from "./guard.js";
 import { MemoryKey, routeKeyed } from "./keys.js";
 import { MemoryLocks, type TaskLockRequest } from "./locks.js";
@@ -22,7 +23,8 @@ import { nextUndo, retireUndo } from "./undo.js";
 const maxSteps = 10_000;
 const kinds = { undo: "undo", task: "child", question: "question", signal: "signal", due_in_seconds: "sleep", due_at: "sleep" } as const;
 
-export interface Spec extends Pick<Lease, "action" | "target" | "input" | "context" | "guarantee" | "idempotency_key"> {
+export interface Spec extends Pick<Lease, "action" | "target" | "input" | "context" | "guarantee" | "idempotency_key" | "customer" | "parent_task_id"> {
+  creator_task_id?: string;
   verify?: { action?: string };
   retry_policy?: { max_retries?: number; initial_delay_seconds?: number };
   after?: string[];
@@ -49,6 +51,12 @@ interface StepsRequest {
 
 const rejection = (code: string, detail: string, status = 409): QuorateError => new QuorateError({ code, detail, status });
 const sameRequest = (a: Spec, b: Spec): boolean => (["action", "target", "input", "idempotency_key"] as const).every((key) => isDeepStrictEqual(a[key], b[key]));
+
+/** Returns the rejection of a new task whose origin, or the owner of whose key, has another customer. */
+function conflictOf(spec: Spec, origin?: MemoryTask, keyOwner?: MemoryTask): Problem | undefined {
+  const inherited = origin?.spec.customer;
+  return customerConflict(spec.customer, inherited, "its creator or parent") ?? customerConflict(inherited ?? spec.customer, keyOwner?.spec.customer, "its key");
+}
 
 /** Returns whether the second input is the first with further fields, at any depth. */
 function addsFields(a: unknown, b: unknown): boolean {
@@ -255,9 +263,10 @@ export class MemoryCluster extends Cluster {
     super({ urls: ["http://quorate.invalid"], token: "", ca: "", cert: "", key: "", caFromLogin: false, defaultAddress: false }, 0, false, { warn() {} });
   }
 
-  create(spec: Spec): MemoryTask {
+  /** The task inherits the customer of its origin. */
+  create(spec: Spec, origin?: MemoryTask): MemoryTask {
     const declared = this.declared(spec);
-    const filled = { ...declared, ...spec, retry_policy: { ...declared.retry_policy, ...spec.retry_policy } };
+    const filled = { ...declared, ...spec, customer: origin?.spec.customer ?? spec.customer, retry_policy: { ...declared.retry_policy, ...spec.retry_policy } };
     const task = new MemoryTask(this, `task-${this.tasks.length + 1}`, filled);
     this.tasks.push(task);
     return task;
@@ -327,9 +336,12 @@ export class MemoryCluster extends Cluster {
   private admit(spec: Spec): { task_id?: string; error?: Problem } {
     if (spec.after?.length) return { error: { code: "not_supported", status: 404, detail: "the test runner does not support the option after" } };
     const existing = this.tasks.find((each) => spec.idempotency_key && each.spec.idempotency_key === spec.idempotency_key);
+    const origin = [spec.creator_task_id, spec.parent_task_id].map((id) => this.tasks.find((each) => each.id === id)).find((each) => each?.spec.customer);
+    const conflict = conflictOf(spec, origin, existing);
+    if (conflict) return { error: conflict };
     if (existing && sameRequest(existing.spec, spec)) return { task_id: existing.id };
     if (existing) return { error: { code: "idempotency_key_reused", status: 422, detail: "another task has this key" } };
-    const task = this.create(spec);
+    const task = this.create(spec, origin);
     task.submitted = true;
     return { task_id: task.id };
   }
@@ -411,9 +423,11 @@ export class MemoryCluster extends Cluster {
       return;
     }
     let child = this.tasks.find((each) => spec.idempotency_key && each.spec.idempotency_key === spec.idempotency_key && !each.undone);
+    const conflict = conflictOf(spec, task, child);
+    if (conflict) return task.change(name, { state: "failed", error: conflict.detail, error_code: conflict.code });
     if (child && !(child.owner?.task === task ? fits(child.spec, spec, false) : sameRequest(child.spec, spec))) return task.change(name, { state: "failed", error: "another task has this key", error_code: "idempotency_key_reused" });
     if (!child) {
-      child = this.tasks.find((each) => this.canAdopt(task, each) && sameRequest(each.spec, spec)) ?? this.create(spec);
+      child = this.tasks.find((each) => this.canAdopt(task, each) && sameRequest(each.spec, spec)) ?? this.create(spec, task);
       child.owner = { task, step: name, detached, outageWaitSeconds };
     }
     this.link(task, name, child);
@@ -482,7 +496,7 @@ export class MemoryCluster extends Cluster {
       task.state = "unknown";
       if (!spec.verify?.action) return;
       const context = { verify: task.id, idempotency_key: task.roundKey, input: spec.input };
-      Object.assign(this.create({ action: spec.verify.action, target: spec.target, context }), { verifies: task, readyAt: task.readyAt });
+      Object.assign(this.create({ action: spec.verify.action, target: spec.target, context }, task), { verifies: task, readyAt: task.readyAt });
     } else if (s.verdict === "fail") {
       this.fail(task, s);
     } else if (canRepeat(task)) {

@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { QuorateError } from "../core/errors.js";
 import type { MemoryCluster, MemoryTask, Spec } from "./cluster.js";
+import { customerConflict } from "./customers.js";
 import { newStateError, restart } from "./retry.js";
 
 interface Mail {
@@ -32,6 +33,16 @@ export class MemoryKey {
 
   get unread(): Mail[] {
     return this.messages.filter((mail) => !mail.owner);
+  }
+
+  /** Precedes a message. A key keeps its first customer while it has a state, an open run or unread messages. */
+  admit(spec: Spec): void {
+    const isInUse = this.state !== undefined || this.open !== undefined || this.unread.length > 0;
+    const kept = isInUse ? this.spec?.customer : undefined;
+    const creator = this.cluster.tasks.find(({ id }) => id === spec.creator_task_id);
+    const conflict = customerConflict(spec.customer, creator?.spec.customer, "its creator") ?? customerConflict(spec.customer, kept, "the key");
+    if (conflict) throw new QuorateError(conflict);
+    this.spec = { ...spec, customer: kept ?? spec.customer };
   }
 
   /** Returns the message's ID. */
@@ -137,7 +148,7 @@ export async function routeKeyed(cluster: MemoryCluster, url: URL, body: KeyedBo
     case "/v1/keyed":
       return { state: key.state, open_task_id: key.open?.id, last_task_id: key.runs.filter((run) => run.finished).at(-1)?.id, unread: key.unread.length };
     case "/v1/keyed/send": {
-      key.spec = JSON.parse(JSON.stringify(body.task));
+      key.admit(JSON.parse(JSON.stringify(body.task)));
       const message = key.append(body.name, body.value, body.idempotency_key);
       key.update();
       return { message };

@@ -109,7 +109,7 @@ function startUndo(cluster: MemoryCluster, task: MemoryTask, undo: Step): Memory
   markUndone(task, covered);
   for (let at = task; at.state === "completed" && at.owner; at = at.owner.task) at.owner.task.mark(at.owner.step, { undone: true });
   const context = { rollback: task.id, step: target ?? undo.name.replace("!undo", ""), idempotency_key: task.roundKey, result: own?.value };
-  const started = cluster.create({ ...(undo as Step & { task: Spec }).task, context });
+  const started = cluster.create({ ...(undo as Step & { task: Spec }).task, context }, task);
   started.undoStep = undo.name;
   task.mark(undo.name, { task_id: started.id });
   return started;

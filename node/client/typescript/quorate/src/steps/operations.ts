@@ -252,7 +252,8 @@ function childOf(frame: Frame, name: string, task: unknown, input: unknown, opti
     const { detached, parse, outageWait, ...submit } = options;
     requireValidator(parse);
     const spec = task.spec(input, submit);
-    const fingerprint = createHash("sha256").update(JSON.stringify([task.capability, spec.idempotency_key, spec.input])).digest("hex").slice(0, 32);
+    const identity = [task.capability, spec.idempotency_key, spec.input, ...(spec.customer ? [spec.customer] : [])];
+    const fingerprint = createHash("sha256").update(JSON.stringify(identity)).digest("hex").slice(0, 32);
     const wait = seconds(outageWait ?? inherited);
     if (outageWait && wait && spec.retry_policy) {
       frame.attempt.cluster.warnOnce(`outageWait ${task.capability}`, `outageWait does not apply to ${task.capability}, which has its own retries or retryDelay; remove those, or raise them`);
@@ -344,7 +345,7 @@ function callOf(frame: Frame, name: string, task: unknown, input: unknown, optio
     return options;
   });
   const child = childOf(frame, name, task, input, rest, outageWait);
-  return undoTask === undefined ? [child] : [child, claimUndo(frame, name, undoTask, input)];
+  return undoTask === undefined ? [child] : [child, claimUndo(frame, name, undoTask, input, rest.customer)];
 }
 
 export function call<Out>(frame: Frame, name: string, task: unknown, input: unknown, options: CallOptions & OwnUndo & Parsed<unknown> = {}): Wait<Out> {
@@ -395,10 +396,10 @@ async function claimAndSaveUndo(frame: Frame, name: string, task: unknown, input
   return await saveUndo(frame, claimUndo(frame, name, task, input));
 }
 
-function claimUndo(frame: Frame, name: string, task: unknown, input: unknown): Undo {
+function claimUndo(frame: Frame, name: string, task: unknown, input: unknown, customer?: string): Undo {
   const { journal, attempt } = frame;
   if (attempt.isEffect) throw journal.fail("invalid_step: t.undo cannot be called in an effect; call it in the workflow that calls the effect");
-  const child = childOf(frame, name, task, input, { deadline: undefined }, 0); // a declared deadline would count from now
+  const child = childOf(frame, name, task, input, { customer, deadline: undefined }, 0); // a declared deadline would count from now
   const step = frame.claimUndo(name, child.fingerprint);
   if (!frame.parent) journal.undoTargets.set(name, step);
   return { task, step, fingerprint: child.fingerprint, request: JSON.stringify({ ...frame.identify(step), ...child, undo: true }) };
@@ -448,7 +449,9 @@ export function mapTask<In>(frame: Frame, name: string, task: Declaration<unknow
       if (options.key !== undefined && typeof options.key !== "function") throw new TypeError("the key of a map is a function of the item, because each child needs its own");
       return options.key ? list.map((item, i) => options.key?.(item, i) ?? "") : [];
     });
-    const requests = list.map((item, i) => childOf(frame, `${name}/${i}`, task, item, { ...options, key: keys[i] }));
+    const { customer } = options;
+    const customers = argument(frame, full, () => list.map((item, i) => (typeof customer === "function" ? customer(item, i) : customer)));
+    const requests = list.map((item, i) => childOf(frame, `${name}/${i}`, task, item, { ...options, key: keys[i], customer: customers[i] }));
     const names = frame.claimItems(name, task.isEffect ? "effect" : "child", requests.map((child) => child.fingerprint));
     await openChildren(frame, task, names, requests);
     await frame.journal.waits.until(frame, names, "all");

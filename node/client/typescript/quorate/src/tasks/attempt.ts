@@ -45,6 +45,7 @@ export interface Lease {
   idempotency_key?: string;
   fleet_id?: string;
   session_id?: string;
+  customer?: string;
   parent_task_id?: string;
   affinity?: string;
   traceparent?: string;

@@ -1,6 +1,6 @@
 // Listing, counting and changing the tasks that a filter selects.
 
-import { milliseconds, requireKnown } from "../core/options.js";
+import { checkedCustomer, milliseconds, requireKnown } from "../core/options.js";
 import type { BulkOptions, BulkResult, BulkSkip, BulkVerb, TaskFilter } from "../core/query-types.js";
 import type { TaskStatus } from "../core/types.js";
 import type { Cluster } from "../transport/cluster.js";
@@ -11,6 +11,7 @@ const parameters: Record<keyof TaskFilter, string> = {
   fleet: "fleet_id", state: "state", action: "action", target: "target", agent: "agent_id", session: "session_id", parent: "parent_task_id",
   key: "key", id: "id", since: "since", until: "until", finishedSince: "finished_since", finishedUntil: "finished_until", retrying: "retrying",
   deadLetters: "dead_letters", rollbackFailed: "rollback_failed", error: "error", cause: "cause", text: "text", search: "search", name: "name",
+  customer: "customer", noParent: "no_parent",
 };
 
 type BulkPage = Omit<BulkResult, "skipped" | "children" | "dismissed"> & { skipped?: BulkSkip[]; children?: number; dismissed?: number };
@@ -20,6 +21,7 @@ export class Query {
 
   constructor(private readonly cluster: Cluster, fleet: string | undefined, private readonly filter: TaskFilter) {
     requireKnown(filter, Object.keys(parameters));
+    if ("customer" in filter) this.query.set("customer", checkedCustomer(filter.customer)); // a missing ID must not select the tasks of all customers
     if (fleet) this.query.set("fleet_id", fleet);
     for (const [name, value] of Object.entries(filter)) {
       if (value !== undefined) this.query.set(parameters[name as keyof TaskFilter], value instanceof Date ? value.toISOString() : String(value));

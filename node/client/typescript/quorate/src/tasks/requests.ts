@@ -76,8 +76,8 @@ export class Requests {
   }
 
   /** Returns the outcome of an equal request of an earlier run. Each is returned once. */
-  replay(digest: string): string | undefined {
-    let outcome = this.saved.get(digest)?.pop();
+  replay(digest: string, fallback = digest): string | undefined {
+    let outcome = this.saved.get(digest)?.pop() ?? this.saved.get(fallback)?.pop();
     while (outcome && this.replacements.has(outcome)) outcome = this.replacements.get(outcome);
     if (outcome) this.own.add(outcome);
     return outcome;

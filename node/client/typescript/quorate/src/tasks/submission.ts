@@ -15,6 +15,8 @@ export interface Submission {
   spares?: number;
   /** Identifies its content, if a handler records it; see Requests. */
   digest?: string;
+  /** The digest without its customer. Such a record also matches, so that a deploy which adds the customer repeats no submission. */
+  plainDigest?: string;
   /** The recorded task that it replaces. */
   replaces?: string;
   /** The task's ID, or why it has none. */

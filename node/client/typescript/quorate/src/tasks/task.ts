@@ -18,7 +18,12 @@ import { type RunStep, sendMessage } from "./send.js";
 import { clearUnsuccessful, maxSpareKeys, revise, type Submission, submitAlone } from "./submission.js";
 import { failAll, submitAll } from "./submit-many.js";
 
-const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input"];
+const scheduleOptionNames = ["cron", "zone", "overlap", "missed", "input", "customer"];
+
+interface SendOptions {
+  id?: string;
+  customer?: string;
+}
 
 export function splitCapability(capability: string): [action: string, target: string] {
   const parts = /^([^:]+):(.+)$/.exec(capability);
@@ -54,7 +59,7 @@ export class Declaration<In, Out> {
   ) {
     [this.action, this.target] = splitCapability(capability);
     requireKnown(options, [...taskOptionNames, "limit", "parse", "keyed", "stateTtl", "outageWait", "revision", ...scheduleOptionNames]);
-    const { limit, cron, zone, overlap, missed, input, parse, keyed, stateTtl, outageWait, revision, ...defaults } = options;
+    const { limit, cron, zone, overlap, missed, input, customer, parse, keyed, stateTtl, outageWait, revision, ...defaults } = options;
     if (revision !== undefined && this.isEffect) throw new TypeError("an effect has no revision; set it on the calling task");
     this.keyed = keyedFields({ keyed, stateTtl, cron, limit }, this.isEffect);
     requireValidator(parse);
@@ -68,9 +73,11 @@ export class Declaration<In, Out> {
     }
     if (cron !== undefined) {
       if (defaults.deadline !== undefined) throw new TypeError("a schedule's tasks cannot have a deadline; use attemptTimeout");
-      this.schedule = { fleet_id: fleet, cron, zone, overlap, missed, task: this.spec(input as In, {}) };
+      this.schedule = { fleet_id: fleet, cron, zone, overlap, missed, task: this.spec(input as In, { customer }) };
     } else if ((zone ?? overlap ?? missed ?? input) !== undefined) {
       throw new TypeError("zone, overlap, missed and input describe a schedule; set cron too");
+    } else if (customer !== undefined) {
+      throw new TypeError("customer has no effect without cron; pass it to submit, call or send");
     }
   }
 
@@ -119,7 +126,7 @@ export class Declaration<In, Out> {
     const submission = this.submission(input as In, options, requests);
     const { digest } = submission;
     if (!requests || !digest) return this.handleOfId(await this.submitOne(submission));
-    const recorded = requests.replay(digest);
+    const recorded = requests.replay(digest, submission.plainDigest);
     if (recorded && !requests.mayReplace(recorded)) return this.replayed(recorded, submission);
     submission.result = recorded;
     return requests.during(async () => {
@@ -166,7 +173,7 @@ export class Declaration<In, Out> {
         return { key: "", json: "", result: e instanceof Error ? e : new Error(describe(e), { cause: e }) };
       }
     });
-    for (const each of submissions) if (each.digest) each.result = requests?.replay(each.digest);
+    for (const each of submissions) if (each.digest) each.result = requests?.replay(each.digest, each.plainDigest);
     let valid: Submission[] = [];
     const send = async (): Promise<void> => {
       const replaceable = submissions.filter(({ result }) => typeof result === "string" && requests?.mayReplace(result));
@@ -204,26 +211,28 @@ export class Declaration<In, Out> {
     const json = JSON.stringify(spec);
     const spares = key === options.key ? 0 : maxSpareKeys;
     const encoded = input === undefined ? undefined : encode(input, maxValueBytes, this.exactInput ? rejectInstance : undefined);
-    const digest = key !== options.key ? requests?.digestOf(spec.fleet_id, this.capability, encoded) : undefined;
-    return { key, spares, digest, json: encoded === undefined ? json : `${json.slice(0, -1)},"input":${encoded}}` }; // encodes the input only once
+    const plainDigest = key !== options.key ? requests?.digestOf(spec.fleet_id, this.capability, encoded) : undefined;
+    const digest = plainDigest && spec.customer ? requests?.digestOf(plainDigest, spec.customer) : plainDigest;
+    return { key, spares, digest, plainDigest, json: encoded === undefined ? json : `${json.slice(0, -1)},"input":${encoded}}` }; // encodes the input only once
   }
 
   refuseIfKeyed(): void {
     if (this.keyed) throw new TypeError(`${this.capability} is keyed, so only a message starts it; use send(key, name, value)`);
   }
 
-  readonly send = (key: string, name: string, value?: unknown, options: { id?: string } = {}): Promise<Message<Out>> => {
+  readonly send = (key: string, name: string, value?: unknown, options: SendOptions = {}): Promise<Message<Out>> => {
     const sent = this.deliver(key, name, value, options);
     if (current.getStore()?.attempt.ended.aborted === false) sent.catch(() => {}); // as for any step, a lost lease must not end the process
     return sent;
   };
 
-  private async deliver(key: string, name: string, value: unknown, options: { id?: string }): Promise<Message<Out>> {
+  private async deliver(key: string, name: string, value: unknown, options: SendOptions): Promise<Message<Out>> {
     const ref = this.keyRef(key);
     requireText("the message's name", name);
-    requireKnown(options, ["id"]);
+    requireKnown(options, ["id", "customer"]);
     if (options.id !== undefined) requireText("id", options.id);
-    const task = this.specWithoutInput(undefined as In, this.keyed ? { deadline: undefined } : {}); // a declared deadline counts from each run's start
+    const { customer } = options;
+    const task = this.specWithoutInput(undefined as In, this.keyed ? { customer, deadline: undefined } : { customer }); // a declared deadline counts from each run's start
     task.fleet_id = ref.fleet_id;
     task.creator_task_id = current.getStore()?.attempt.lease.task_id;
     const request = { task, key, name, value: toJSON(value), idempotency_key: options.id, state_ttl_seconds: this.keyed?.state_ttl_seconds };

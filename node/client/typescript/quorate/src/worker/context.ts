@@ -77,7 +77,7 @@ export function contextOf(root: Frame): Context {
     id: lease.task_id, agentId: attempt.claim.agent_id, capability: `${lease.action}:${lease.target}`,
     attempt: lease.attempt, epoch: lease.epoch, key, runKey: attempt.journal?.runKey ?? "", context: lease.context,
     revision: attempt.revision,
-    fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", parent: lease.parent_task_id ?? "",
+    fleet: lease.fleet_id ?? "", session: lease.session_id ?? "", customer: lease.customer ?? "", parent: lease.parent_task_id ?? "",
     affinity: lease.affinity ?? "", traceparent: lease.traceparent ?? "", pitfalls: lease.pitfalls ?? [],
     handoff: lease.handoff && { writtenBy: lease.handoff.written_by, context: lease.handoff.context ?? {} },
     check() {
