@@ -168,6 +168,8 @@ type submission struct {
 	Key     string  `json:"key,omitempty"`
 	Lease   float64 `json:"lease,omitempty"`
 	Timeout float64 `json:"attempt_timeout,omitempty"`
+
+	Customer string `json:"customer,omitempty"`
 }
 
 // begin submits a task and returns the call of its handler.

@@ -79,9 +79,16 @@ func (f *fixture) flow(code ...op) flow { return f.flowOf("flow", code...) }
 
 func (f *fixture) flowOf(kind string, code ...op) flow {
 	f.Helper()
+	return f.submitFlow(submission{Kind: kind}, code...)
+}
+
+func (f *fixture) submitFlow(s submission, code ...op) flow {
+	f.Helper()
 	w := flow{fixture: f, item: rand.Text()}
 	w.deploy(code...)
-	if w.id = f.client.do("submit", submission{Kind: kind, Item: w.item}); strings.HasPrefix(w.id, "error") {
+	s.Item = w.item
+	w.id = f.client.do("submit", s)
+	if strings.HasPrefix(w.id, "error") {
 		f.Fatal(w.id)
 	}
 	return w

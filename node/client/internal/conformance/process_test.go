@@ -22,7 +22,7 @@ const stepTimeout = 3 * time.Minute
 
 // A call is one run of a handler, or a client. It waits for instructions.
 type call struct {
-	Kind, ID, Key, Agent, Item, Checkpoint, Handoff string
+	Kind, ID, Key, Agent, Item, Checkpoint, Handoff, Customer string
 
 	Epoch   uint64
 	Context struct { // of a verifier or an undo task

@@ -32,6 +32,8 @@ var scenarios = map[string]func(*fixture){
 	"callback without a URL":       inTurn(nil, callbackWithoutPublicURL),
 	"callback with an invalid URL": inTurn([]string{"QUORATE_PUBLIC_URL=quorate.example.com"}, callbackWithoutPublicURL),
 
+	"customers": customers,
+
 	"lost lease beside an action": lostLeaseBesideAnAction,
 
 	"replicas":       replicas,

@@ -13,7 +13,9 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -112,6 +114,7 @@ func hello(ctx context.Context, kind string, o order) map[string]any {
 	must(0, t.Checkpoint(&checkpoint))
 	hello := map[string]any{"kind": kind, "id": t.ID, "key": t.Key, "agent": t.AgentID, "item": o.Item, "checkpoint": checkpoint}
 	hello["epoch"] = t.Epoch
+	hello["customer"] = t.Customer
 	hello["context"] = t.Context
 	if t.Handoff != nil {
 		hello["handoff"] = must(t.Handoff.Pack()).Description
@@ -132,14 +135,17 @@ func verify(ctx context.Context, o order) (any, bool, error) {
 
 func submit(ctx context.Context, raw json.RawMessage) (any, error) {
 	var s struct {
-		Kind, Item, Key string
-		Lease           float64
-		Timeout         float64 `json:"attempt_timeout"`
+		Kind, Item, Key, Customer string
+		Lease                     float64
+		Timeout                   float64 `json:"attempt_timeout"`
 	}
 	must(0, json.Unmarshal(raw, &s))
 	options := []durable.Option{durable.Lease(time.Duration(s.Lease * 1e9)), durable.AttemptTimeout(time.Duration(s.Timeout * 1e9))}
 	if s.Key != "" {
 		options = append(options, durable.Key(s.Key))
+	}
+	if s.Customer != "" {
+		options = append(options, durable.Customer(s.Customer))
 	}
 	h, err := tasks[s.Kind].Submit(ctx, order{s.Item}, options...)
 	if err != nil {
@@ -148,12 +154,36 @@ func submit(ctx context.Context, raw json.RawMessage) (any, error) {
 	return h.ID, nil
 }
 
-func request(op, id string, raw json.RawMessage) (value any) {
+func selectTasks(ctx context.Context, app *durable.App, op string, raw json.RawMessage) (string, error) {
+	var given struct {
+		Customer string
+		NoParent bool `json:"no_parent"`
+	}
+	must(0, json.Unmarshal(raw, &given))
+	filter := api.TaskFilter{Customer: &given.Customer, NoParent: given.NoParent}
+	if op == "cancel_all" {
+		result, err := app.Bulk(ctx, filter, api.BulkRequest{Verb: api.BulkCancel}, nil)
+		return strconv.Itoa(result.Done), err
+	}
+	var ids []string
+	for task, err := range app.Tasks(ctx, filter) {
+		if err != nil {
+			return "", err
+		}
+		ids = append(ids, task.TaskID)
+	}
+	slices.Sort(ids)
+	return strings.Join(ids, " "), nil
+}
+
+func request(app *durable.App, op, id string, raw json.RawMessage) (value any) {
 	ctx, h := context.Background(), tasks["task"].Handle(id)
 	var err error
 	switch op {
 	case "submit":
 		value, err = submit(ctx, raw)
+	case "list", "cancel_all":
+		value, err = selectTasks(ctx, app, op, raw)
 	case "peek":
 		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 		defer cancel()
@@ -199,6 +229,7 @@ func main() {
 		return
 	}
 	for value := any(map[string]string{"kind": "client"}); ; {
-		value = request(ask("client", value))
+		op, id, raw := ask("client", value)
+		value = request(app, op, id, raw)
 	}
 }

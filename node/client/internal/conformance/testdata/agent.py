@@ -53,7 +53,7 @@ async def ask_async(run: str, value: object) -> Any:
 def hello(kind, t, order):
     handoff = t.handoff.context["task_description"] if t.handoff else ""
     attempt = dict(id=t.id, key=t.key, epoch=t.epoch, context=t.context, agent=t.agent_id, checkpoint=t.checkpoint)
-    return dict(attempt, kind=kind, item=order.item, handoff=handoff)
+    return dict(attempt, kind=kind, item=order.item, handoff=handoff, customer=t.customer)
 
 
 def fetch(url: str, is_effect: bool) -> None:
@@ -346,16 +346,27 @@ def create_ticket(handle: Any, scope: str) -> str:
         return f"error {error}"
 
 
+def select(op: str, filters: dict[str, Any]) -> str:
+    try:
+        if op == "cancel_all":
+            return str(invoke(app, "bulk", "cancel", **filters).done)
+        return " ".join(sorted(task["task_id"] for task in invoke(app, "tasks", **filters)))
+    except ValueError:
+        return "error refused"
+
+
 def request(op, arg):
     try:
         if op == "submit":
-            options = {name: arg[name] for name in ("key", "lease", "attempt_timeout") if name in arg}
+            options = {name: arg[name] for name in ("key", "lease", "attempt_timeout", "customer") if name in arg}
             return invoke(tasks[arg["kind"]], "submit", Order(arg["item"]), **options).id
         if op == "test":
             options = given(arg, signals="signals", answers="answers", revision="revision")
             run = testing.run(app, tasks["flow"], Order(arg["item"]), **options)
             steps = [f"{step.name}:{step.kind}:{step.state}" for step in run.steps]
             return {"state": run.state, "result": run.result() if run.state == "completed" else None, "steps": steps}
+        if op in ("list", "cancel_all"):
+            return select(op, arg)
         if op == "peek":
             return invoke(app.handle(arg), "result", timeout=0.2)
         if op in ("signal", "answer"):

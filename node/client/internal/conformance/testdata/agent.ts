@@ -7,7 +7,7 @@ declare const process: { argv: string[]; env: Record<string, string | undefined>
 const [role, control, target] = process.argv.slice(2);
 
 interface Order { item: string }
-interface Submission extends Order { kind: keyof typeof tasks; key?: string; lease?: number; attempt_timeout?: number }
+interface Submission extends Order { kind: keyof typeof tasks; key?: string; customer?: string; lease?: number; attempt_timeout?: number }
 interface Operation {
   do: string; name: string; item: string; items: string[]; of: Operation[]; else: Operation[]; kind?: keyof typeof tasks;
   key?: string; to?: string; schema?: object; seconds?: number; retries?: number; detached?: boolean; catch?: boolean; raise?: boolean;
@@ -62,7 +62,7 @@ async function interpret(t: q.Context, run: string, value: unknown): Promise<unk
 function hello(kind: string, t: q.Context, order: Order): object {
   if (typeof order.item !== "string") throw new q.PermanentError("invalid input"); // TypeScript has no types at run time
   const { id, key, epoch, context, checkpoint } = t;
-  return { kind, id, key, epoch, context, checkpoint, agent: t.agentId, item: order.item, handoff: t.handoff?.context.task_description };
+  return { kind, id, key, epoch, context, checkpoint, customer: t.customer, agent: t.agentId, item: order.item, handoff: t.handoff?.context.task_description };
 }
 
 function handler<Out>(kind: string): q.Handler<Order, Out> {
@@ -185,9 +185,25 @@ async function inRunner({ item, ...supplied }: Order): Promise<object> {
   return { state: run.state, result: run.state === "completed" ? run.result() : null, steps: run.steps.map((s) => `${s.name}:${s.kind}:${s.state}`) };
 }
 
+interface Filter { customer: string; no_parent?: true }
+
+async function select(op: string, { customer, no_parent: noParent }: Filter): Promise<string> {
+  const filter = noParent ? { customer, noParent } : { customer };
+  try {
+    if (op === "cancel_all") return String((await app.bulk("cancel", filter)).done);
+    const ids: string[] = [];
+    for await (const task of app.tasks(filter)) ids.push(task.task_id);
+    return ids.sort().join(" ");
+  } catch (e) {
+    if (e instanceof TypeError) return "error refused";
+    throw e;
+  }
+}
+
 async function request(op: string, arg: string): Promise<unknown> {
   try {
     if (op === "test") return await inRunner(arg as unknown as Order);
+    if (op === "list" || op === "cancel_all") return await select(op, arg as unknown as Filter);
     if (op === "peek") return await app.handle(arg).result({ timeout: 200 });
     const { id, name, value, key } = arg as unknown as { id: string; name: string; value: unknown; key?: string };
     if (op === "signal") return await app.handle(id).signal(name, value, { key }).then(() => "sent");
@@ -198,7 +214,7 @@ async function request(op: string, arg: string): Promise<unknown> {
     if (op === "stream") return await follow(arg);
     if (op !== "submit") return await app.handle(arg)[op as "result" | "cancel" | "logs"]();
     const s = arg as unknown as Submission;
-    const options = { key: s.key, lease: s.lease && s.lease * 1000, attemptTimeout: s.attempt_timeout && s.attempt_timeout * 1000 };
+    const options = { key: s.key, customer: s.customer, lease: s.lease && s.lease * 1000, attemptTimeout: s.attempt_timeout && s.attempt_timeout * 1000 };
     return (await tasks[s.kind].submit({ item: s.item }, options)).id;
   } catch (e) {
     if (e instanceof q.QuorateError) return `error ${e.code}`;
