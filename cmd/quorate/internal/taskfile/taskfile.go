@@ -4,7 +4,6 @@ package taskfile
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,19 +42,7 @@ func NewReader(in io.Reader, defaults []byte) *Reader {
 // include the line number.
 func (f *Reader) Next() (s api.TaskSpec, line int, err error) {
 	line, err = f.Decode(&s)
-	if err == nil && s.Customer == "" && hasEmptyCustomer(f.buf) {
-		err = fmt.Errorf("line %d: the customer is empty; give it a value or omit the field", line)
-	}
 	return s, line, err
-}
-
-// hasEmptyCustomer tells an empty customer from a missing one, which a decoded task does not show.
-func hasEmptyCustomer(object []byte) bool {
-	if !bytes.Contains(object, []byte(`""`)) { // spares most tasks a second parse
-		return false
-	}
-	var task struct{ Customer *string }
-	return json.Unmarshal(object, &task) == nil && task.Customer != nil && *task.Customer == ""
 }
 
 // Decode is like [Reader.Next], but decodes into a value of any type.
