@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/bench/internal/harness"
@@ -22,6 +24,7 @@ type CallsConfig struct {
 	Duration    time.Duration // length of the throughput phase and of the latency phase; default 5 s
 	Connections int           // concurrent callers; default 64, at most 4096
 	Streams     int           // concurrent streams; default 1000, at most 4096
+	Customers   int           // customers that the calls name in turn, under one budget for each; at most 200,000
 	Profile     string        // directory for the node's CPU profile
 	JSON        bool
 	Out         io.Writer
@@ -32,6 +35,7 @@ type CallsConfig struct {
 type CallsReport struct {
 	PerSecond           float64 `json:"calls_per_second"`
 	Connections         int     `json:"connections"`
+	Customers           int     `json:"customers,omitempty"`
 	NodeCoreMicros      float64 `json:"node_core_us_per_call"`
 	GeneratorCoreMicros float64 `json:"generator_core_us_per_call"`
 	DirectMillis        float64 `json:"direct_p50_ms"`
@@ -53,17 +57,21 @@ type calls struct {
 	through string // URL of the service through the proxy
 	token   string
 	http    *http.Client
+	sent    atomic.Int64 // calls that have named a customer
 }
+
+const maxCustomers = 200_000
 
 // Calls benchmarks the credential proxy of a single node.
 func Calls(ctx context.Context, cfg CallsConfig) (CallsReport, error) {
 	cfg.Duration, cfg.Connections, cfg.Streams = cmp.Or(cfg.Duration, 5*time.Second), cmp.Or(cfg.Connections, 64), cmp.Or(cfg.Streams, 1000)
-	if err := errors.Join(within("duration", cfg.Duration, 0, maxDuration), within("connections", cfg.Connections, 1, maxAgents), within("streams", cfg.Streams, 1, maxAgents)); err != nil {
+	if err := errors.Join(within("duration", cfg.Duration, 0, maxDuration), within("connections", cfg.Connections, 1, maxAgents), within("streams", cfg.Streams, 1, maxAgents),
+		within("customers", cfg.Customers, 0, maxCustomers)); err != nil {
 		return CallsReport{}, err
 	}
 	nodes := proc.Config{Binary: cfg.Binary, Nodes: 1, Shards: 1, Secure: true}
 	return onNodes(ctx, nodes, output{cfg.Profile, cfg.JSON, cfg.Out}, func(cluster *proc.Cluster) (CallsReport, error) {
-		r := CallsReport{Streams: cfg.Streams, Connections: cfg.Connections}
+		r := CallsReport{Streams: cfg.Streams, Connections: cfg.Connections, Customers: cfg.Customers}
 		m := &calls{Meter: NewMeter(MeterConfig{}), cfg: cfg, cluster: cluster}
 		if err := m.run(ctx, &r); err != nil {
 			return r, fmt.Errorf("bench: calls: %w", err)
@@ -85,10 +93,16 @@ func (m *calls) run(ctx context.Context, r *CallsReport) error {
 	if _, err := admin.PutCredential(ctx, api.NewCredential{Name: "models", Origin: m.direct, Header: "x-api-key: @-", Secret: "bench-has-no-secret", Allow: []string{"POST /v1/**"}, While: api.WhileRegistered, Preset: "anthropic"}); err != nil {
 		return err
 	}
-	if _, err := admin.PutBudget(ctx, api.Budget{Name: "models", Credential: "models", Money: 1e6}); err != nil {
+	budget, roles := api.Budget{Name: "models", Credential: "models", Money: 1e6}, []string{api.RoleAgent}
+	if m.cfg.Customers > 0 {
+		budget.FleetID = api.DefaultFleet
+		budget.EachCustomer = true
+		roles = append(roles, api.RoleSubmitter)
+	}
+	if _, err := admin.PutBudget(ctx, budget); err != nil {
 		return err
 	}
-	t, err := admin.CreateToken(ctx, api.NewToken{Name: "bench", Roles: []string{api.RoleAgent}, Agents: []string{"bench*"}})
+	t, err := admin.CreateToken(ctx, api.NewToken{Name: "bench", Roles: roles, Agents: []string{"bench*"}})
 	if err != nil {
 		return err
 	}
@@ -145,6 +159,9 @@ func (m *calls) send(ctx context.Context, url string) (*http.Response, error) {
 		return nil, err
 	}
 	r.Header["X-Api-Key"], r.Header["Content-Type"] = []string{m.token}, []string{"application/json"}
+	if m.cfg.Customers > 0 && strings.HasPrefix(url, m.through) {
+		r.Header["X-Quorate-Customer"] = []string{"cus_" + strconv.FormatInt(m.sent.Add(1)%int64(m.cfg.Customers), 10)}
+	}
 	resp, err := m.http.Do(r)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		b, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
@@ -250,6 +267,9 @@ func (m *calls) measureThroughput(ctx context.Context, r *CallsReport) error {
 func (r CallsReport) print(out io.Writer) {
 	fmt.Fprintf(out, "credential proxy on one node; the caller and the service share a process, and the caller uses TLS\n")
 	fmt.Fprintf(out, "  model calls under a money budget, with %d bytes in the request and %d in the response\n", len(mockRequest), len(mockResponse))
+	if r.Customers > 0 {
+		fmt.Fprintf(out, "  the calls name %d customers in turn, and the budget applies to each\n", r.Customers)
+	}
 	fmt.Fprintf(out, "  %.0f calls/s over %d connections; node %.0f, caller and service %.0f core-µs each\n", r.PerSecond, r.Connections, r.NodeCoreMicros, r.GeneratorCoreMicros)
 	fmt.Fprintf(out, "  sequential calls, p50: %.2f ms direct, %.2f ms through the node: %.2f ms added\n", r.DirectMillis, r.ThroughMillis, r.AddedMillis)
 	fmt.Fprintf(out, "  %d open streams take %.1f MiB of the node's memory\n", r.Streams, r.StreamsMiB)

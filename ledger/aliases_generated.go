@@ -2585,6 +2585,9 @@ const VerbBlueprintPut = shard.VerbBlueprintPut
 // VerbBlueprintRemove is [shard.VerbBlueprintRemove].
 const VerbBlueprintRemove = shard.VerbBlueprintRemove
 
+// VerbBudgetOverride is [shard.VerbBudgetOverride].
+const VerbBudgetOverride = shard.VerbBudgetOverride
+
 // VerbBudgetPut is [shard.VerbBudgetPut].
 const VerbBudgetPut = shard.VerbBudgetPut
 

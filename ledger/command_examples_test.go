@@ -291,6 +291,8 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.RetryRun{OnNewState: task.IgnoreNewState, Command: &Retry{ID: id, By: "ann"}},
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, By: "ann"},
 		&FleetRetention{Fleet: "web", TaskMillis: 60_000, DeadLetterMillis: 120_000, ExtensionMillis: 180_000, By: "ann"},
+		&BudgetPutExtended{Budget: Budget{Name: "plans", Fleet: "web", Limits: [NumMeters]uint64{MeterNano: 5}, By: "ann", Extension: BudgetExtension{EachCustomer: true}}},
+		&control.BudgetOverride{Budget: "plans", Customer: "cus_81", Limits: []control.MeterLimit{{Meter: MeterCalls}, {Meter: MeterMonthNano, Amount: 200}}, By: "ann"},
 		&Spending{Node: 1, Number: 2, Calls: []Call{{Credential: "k", Fleet: "web", Customer: "cus_81", Nano: 7}, {Credential: "k"}}},
 		&task.KeyCancel{Key: KeyHash{1}, Message: KeyMessageID{2}, By: "ann", Reason: "spam"},
 		&task.KeyDeleteForReason{Delete: KeyDelete{KeyRef: KeyRef{Fleet: "web", Capability: "chat:user", Key: "u7"}, By: "ann", Erase: true, AsOf: 300}, Reason: "request 7"},

@@ -115,7 +115,8 @@ type benchCallsCmd struct {
 	Duration    time.Duration `default:"5s" help:"Duration of each of the two measurements."`
 	Connections int           `default:"64" help:"Number of concurrent callers, each with one call in flight."`
 	Streams     int           `default:"1000" help:"Number of concurrent streams."`
-	MCP         bool          `name:"mcp" env:"-" help:"Measure the latency of sequential MCP tool calls on three nodes instead. Ignores --connections and --streams."`
+	Customers   int           `env:"-" help:"Make the calls for this many customers in turn, under one budget with --each-customer."`
+	MCP         bool          `name:"mcp" env:"-" help:"Measure the latency of sequential MCP tool calls on three nodes instead. Ignores --connections, --streams and --customers."`
 	Profile     string        `placeholder:"DIR" help:"Directory for a CPU profile of the node."`
 	JSON        bool          `name:"json" help:"Print JSON."`
 }
@@ -125,7 +126,7 @@ func (c *benchCallsCmd) Run(ctx context.Context, con console) error {
 		_, err := bench.ToolCalls(ctx, bench.ToolCallsConfig{Duration: c.Duration, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 		return err
 	}
-	_, err := bench.Calls(ctx, bench.CallsConfig{Duration: c.Duration, Connections: c.Connections, Streams: c.Streams, Profile: c.Profile, JSON: c.JSON, Out: con.out})
+	_, err := bench.Calls(ctx, bench.CallsConfig{Duration: c.Duration, Connections: c.Connections, Streams: c.Streams, Customers: c.Customers, Profile: c.Profile, JSON: c.JSON, Out: con.out})
 	return err
 }
 

@@ -15,13 +15,14 @@ import (
 )
 
 type budgetCmd struct {
-	Set     budgetSetCmd     `cmd:"" help:"Create or replace a budget for proxied calls. Omitted settings are removed; usage is kept."`
-	List    budgetListCmd    `cmd:"" help:"List budgets and their usage."`
-	Costs   budgetCostsCmd   `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
-	Charges budgetChargesCmd `cmd:"" help:"List the calls that were charged an estimate, newest first."`
-	Adjust  budgetAdjustCmd  `cmd:"" help:"Correct a charge in the costs and budgets, with an audit record."`
-	Correct budgetCorrectCmd `cmd:"" help:"Correct the cost of one day's calls to a model, after a wrong price."`
-	Remove  budgetRemoveCmd  `cmd:"" help:"Delete budgets."`
+	Set      budgetSetCmd      `cmd:"" help:"Create or replace a budget for proxied calls. Omitted settings are removed; usage is kept."`
+	Override budgetOverrideCmd `cmd:"" help:"Replace one customer's amounts in a budget."`
+	List     budgetListCmd     `cmd:"" help:"List budgets and their usage."`
+	Costs    budgetCostsCmd    `cmd:"" help:"Show the cost of proxied calls by day, fleet, credential, model, agent or task."`
+	Charges  budgetChargesCmd  `cmd:"" help:"List the calls that were charged an estimate, newest first."`
+	Adjust   budgetAdjustCmd   `cmd:"" help:"Correct a charge in the costs and budgets, with an audit record."`
+	Correct  budgetCorrectCmd  `cmd:"" help:"Correct the cost of one day's calls to a model, after a wrong price."`
+	Remove   budgetRemoveCmd   `cmd:"" help:"Delete budgets."`
 }
 
 func (*budgetCmd) Help() string {
@@ -59,13 +60,18 @@ type budgetSetCmd struct {
 	TokensPerTask  uint64  `help:"Maximum model tokens for each top-level task, or for --task, with all its descendants."`
 	MoneyPerTask   float64 `help:"Maximum spend for each top-level task, or for --task, with all its descendants."`
 
+	EachCustomer bool `help:"Give each customer of --fleet its own limits. Calls without a customer share one account."`
 	FleetManaged bool `help:"Let the fleet's administrators change and delete the budget."`
 }
 
 func (*budgetSetCmd) Help() string {
 	return `--credential, --fleet, --agent and --task select the calls; without them, the budget matches all. A call counts against every matching budget, in the minute, day and month in which it was admitted. A fleet's own budget therefore cannot raise a limit.
 
-Daily and monthly limits count the recorded costs of the whole day or month. Limits per task and budgets with --task count from the moment they are set. "budget set" replaces all settings, and warns about each one that it removes. A new limit applies on every node when "budget set" returns. Calls in flight finish.
+Daily and monthly limits count the recorded costs of the whole day or month. Limits per task, and budgets with --task or --each-customer, count from the moment they are set. "budget set" replaces all settings, and warns about each one that it removes. A new limit applies on every node when "budget set" returns. Calls in flight finish.
+
+--each-customer requires --fleet, and excludes --each, --task and the limits per task. A customer has an account for each limit. Once a budget has 262,144 accounts, new customers get budget_busy. Use "budget override" for a customer with other amounts.
+
+A call with neither a task nor a fleet is reported under the fleet default, but --fleet default limits it only with --each-customer. "quorate doctor" names such calls.
 
 You can set a budget before its credential exists. "budget set" and "quorate doctor" warn until it does.
 
@@ -73,7 +79,7 @@ In the API and in apply, --calls is calls_per_minute, --open is calls_at_once, -
 }
 
 func (c *budgetSetCmd) Run(ctx context.Context, con console, cl *client.Client) error {
-	in := api.Budget{Name: c.Name, Credential: c.Credential, FleetID: c.Fleet, Agent: c.Agent, Each: c.Each, Calls: c.Calls, Tokens: c.Tokens, Money: c.Money, Open: c.Open, FleetManaged: c.FleetManaged,
+	in := api.Budget{Name: c.Name, Credential: c.Credential, FleetID: c.Fleet, Agent: c.Agent, Each: c.Each, Calls: c.Calls, Tokens: c.Tokens, Money: c.Money, Open: c.Open, FleetManaged: c.FleetManaged, EachCustomer: c.EachCustomer,
 		TaskID: c.Task, MonthTokens: c.TokensPerMonth, MonthMoney: c.MoneyPerMonth, TaskTokens: c.TokensPerTask, TaskMoney: c.MoneyPerTask}
 	before, listErr := cl.Budgets(ctx)
 	v, err := cl.PutBudget(ctx, in)
@@ -112,6 +118,7 @@ func removedSettings(before []api.Budget, now *api.Budget) string {
 	note(old.Agent != "" && now.Agent == "", "agent", old.Agent)
 	note(old.TaskID != "" && now.TaskID == "", "task", old.TaskID)
 	note(old.Each && !now.Each, "each", "")
+	note(old.EachCustomer && !now.EachCustomer, "each-customer", "")
 	note(old.Calls > 0 && now.Calls == 0, "calls", old.Calls)
 	note(old.Tokens > 0 && now.Tokens == 0, "tokens", old.Tokens)
 	note(old.Money > 0 && now.Money == 0, "money", budgetAmount(old.Money))
@@ -126,21 +133,26 @@ func removedSettings(before []api.Budget, now *api.Budget) string {
 
 type budgetListCmd struct {
 	clusterView `embed:""`
+	Customer    *string `env:"-" placeholder:"ID" help:"Show one customer's limits, spending and remaining amounts."`
+	NoCustomer  bool    `env:"-" help:"Show the account that the calls without a customer share."`
 }
 
 func (*budgetListCmd) Help() string {
-	return `For a limit per agent or task, "quorate budget list" shows the one that used most. --json shows the others too, and three amounts for each limit.
+	return `For a limit per agent, task or customer, "quorate budget list" shows the one that used most. --json shows the others too, up to 100 for tasks and customers, and three amounts for each limit.
 
   - spent is the sum of the recorded calls, as in "quorate budget costs".
   - reserved is the shares that running nodes hold for current and next calls.
   - unaccounted is the shares of failed nodes, which count as spent.
 
-The audit log has a budget_spent record at 80 % and at 100 %. "quorate doctor" warns from 80 %; for a limit per task, it warns for an hour after the task's last call.
+The audit log has a budget_spent record at 80 % and at 100 %. "quorate doctor" warns from 80 %; for a limit per task, it warns for an hour after the task's last call. Of customers, it counts the spent accounts.
 
 "budget list" and "budget costs" show only the fleets that the token may access.`
 }
 
 func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client) error {
+	if c.Customer != nil || c.NoCustomer {
+		return c.listCustomer(ctx, con, cl)
+	}
 	v, err := cl.Budgets(ctx)
 	if err != nil || c.JSON {
 		return asJSON(con, v, err)
@@ -166,12 +178,14 @@ func (c *budgetListCmd) Run(ctx context.Context, con console, cl *client.Client)
 		scope := ""
 		if b.TaskID != "" {
 			scope = " for task " + b.TaskID
+		} else if b.EachCustomer {
+			scope = " for each customer"
 		}
 		return []string{b.Name, dash(b.Credential), dash(b.FleetID), dash(b.Agent), strings.Join(limits, ", ") + scope, dash(budgetUsage(b.Use)), managedBy(b.FleetManaged)}
 	})
 }
 
-// budgetUsage describes the usage of a budget's limits. Of a limit's agents or tasks, it names the one that used most.
+// budgetUsage describes the usage of a budget's limits. Of a limit's agents, tasks or customers, it names the one that used most.
 func budgetUsage(list []api.BudgetUse) string {
 	var top []api.BudgetUse
 	others := map[string]int{}
@@ -185,7 +199,10 @@ func budgetUsage(list []api.BudgetUse) string {
 	}
 	var used []string
 	for _, u := range top {
-		s := strings.TrimSpace(fmt.Sprintf("%d%% of %s %s", u.Percent, strings.ReplaceAll(u.Limit, "_", " "), u.AgentID+u.TaskID))
+		s := strings.TrimSpace(fmt.Sprintf("%d%% of %s %s", u.Percent, strings.ReplaceAll(u.Limit, "_", " "), u.AgentID+u.TaskID+u.Customer))
+		if u.NoCustomer {
+			s += " without a customer"
+		}
 		if u.Unaccounted > 0 {
 			s += fmt.Sprintf(" (%s spent and %s unaccounted)", budgetAmount(u.Spent), budgetAmount(u.Unaccounted))
 		} else if u.Spent > 0 {

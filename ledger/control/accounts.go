@@ -26,7 +26,7 @@ const (
 type AccountID struct {
 	Budget string
 	Meter  Meter
-	Of     string // the root task for a per-task meter, the payer if Budget.Each is set, or empty
+	Of     string // the root task for a per-task meter, the payer if Budget.Each is set, or empty; see also [CustomerAccount]
 }
 
 // Account is the usage of one limit in one window.
@@ -37,6 +37,7 @@ type Account struct {
 	Lost    uint64   // shares whose use is unknown, because their node lost its call journal
 	Millis  int64    // time of the last change
 	Holders []Holder // by node
+	Since   int64    // of a customer's account: time of its first use in the window
 
 	name string // the row key
 }
@@ -98,14 +99,20 @@ func (a *Account) setHolder(h Holder) {
 // Account returns a copy of an account as of now. It is empty if nothing was used in that window.
 func (c *Control) Account(id AccountID, window, now int64) Account {
 	a := Account{AccountID: id, Window: window, name: id.rowKey()}
-	if old := c.accounts.get(a.name); old != nil && old.Window == window {
-		a = *old
-		a.Holders = slices.DeleteFunc(slices.Clone(a.Holders), func(h Holder) bool {
-			return h.Held == 0 && !h.Waits(now) || id.Meter == MeterOpen && now >= h.Millis+OpenShareMillis
-		})
+	if old := c.storedAccount(id, a.name); old != nil && old.Window == window {
+		a = old.asOf(now)
 	}
 	a.Spent = addAmounts(a.Spent, c.drawnBefore(id, window))
 	return a
+}
+
+// asOf returns a copy of a stored account without its expired holders.
+func (a *Account) asOf(now int64) Account {
+	current := *a
+	current.Holders = slices.DeleteFunc(slices.Clone(a.Holders), func(h Holder) bool {
+		return h.Held == 0 && !h.Waits(now) || a.Meter == MeterOpen && now >= h.Millis+OpenShareMillis
+	})
+	return current
 }
 
 // drawnBefore returns the amount that [BudgetDraw] commands took in a window, before the cluster had accounts.
@@ -122,9 +129,12 @@ func (c *Control) drawnBefore(id AccountID, window int64) uint64 {
 // putAccount stores an account that [Control.Account] returned.
 func (c *Control) putAccount(a Account) {
 	a.Spent, a.Millis = a.Spent-min(a.Spent, c.drawnBefore(a.AccountID, a.Window)), c.now
-	if a.Used() == 0 && len(a.Holders) == 0 {
+	switch {
+	case c.inCustomerTable(a.AccountID):
+		c.putCustomerAccount(&a)
+	case a.Used() == 0 && len(a.Holders) == 0:
 		c.accounts.remove(a.name)
-	} else {
+	default:
 		c.accounts.put(&a)
 	}
 }
@@ -134,8 +144,12 @@ func (c *Control) StoredAccounts(budget string) []*Account {
 	return slices.Clone(c.accounts.withPrefix(budget + "\x00"))
 }
 
-// Accounts returns copies of a budget's accounts for the current windows of its limits.
+// Accounts returns copies of a budget's accounts for the current windows of its limits. For a budget with EachCustomer,
+// use [Control.Customers].
 func (c *Control) Accounts(b *Budget, now int64) (list []Account) {
+	if b.Extension.EachCustomer {
+		return nil
+	}
 	add := func(id AccountID, window int64) {
 		if b.Limit(id.Meter) > 0 && window == id.Meter.Window(now) {
 			list = append(list, c.Account(id, window, now))
@@ -155,6 +169,9 @@ func (c *Control) Accounts(b *Budget, now int64) (list []Account) {
 
 // HasRoomFor reports whether an account exists or can be created.
 func (c *Control) HasRoomFor(id AccountID) bool {
+	if c.inCustomerTable(id) {
+		return c.hasRoomForCustomer(id)
+	}
 	return len(c.accounts.rows) < MaxAccounts || c.accounts.get(id.rowKey()) != nil || len(c.accounts.withPrefix(id.Budget+"\x00")) < MaxAccounts
 }
 
@@ -167,7 +184,11 @@ type AccountsDelete struct {
 func (c *Control) accountsDelete(x *AccountsDelete) shard.Outcome {
 	named := make(map[AccountID]bool, len(x.Accounts))
 	for _, id := range x.Accounts {
-		named[id] = true
+		if c.inCustomerTable(id) {
+			c.deleteCustomerAccount(id, x.IdleSince)
+		} else {
+			named[id] = true
+		}
 	}
 	removeRows(&c.accounts, func(a *Account) bool { return a.Millis <= x.IdleSince && named[a.AccountID] })
 	return shard.Outcome{}
@@ -198,6 +219,9 @@ func (a *Account) append(dst []byte) []byte {
 	for _, h := range a.Holders {
 		dst = wire.AppendInt(wire.AppendUint(wire.AppendUint(wire.AppendUint(wire.AppendUint(dst, h.Node), h.Held), h.Want), h.Since), h.Millis)
 	}
+	if a.Since != 0 {
+		dst = wire.AppendInt(dst, a.Since)
+	}
 	return dst
 }
 
@@ -205,6 +229,9 @@ func (a *Account) read(r *wire.Reader) {
 	a.AccountID, a.Window, a.Spent, a.Lost, a.Millis = readAccountID(r), r.Int(), r.Uint(), r.Uint(), r.Int()
 	for range r.Count(minHolderBytes) {
 		a.Holders = append(a.Holders, Holder{r.Uint(), r.Uint(), r.Uint(), r.Uint(), r.Int()})
+	}
+	if r.Err == nil && len(r.Rest()) > 0 {
+		a.Since = r.Int()
 	}
 	a.name = a.rowKey()
 }
@@ -344,7 +371,8 @@ func (c *Control) updateShare(node uint64, u *ShareUpdate) {
 	if b == nil || !u.valid() || u.Window != u.Meter.Window(c.now) || !c.HasRoomFor(u.AccountID) {
 		return
 	}
-	a, limit := c.Account(u.AccountID, u.Window, c.now), b.Limit(u.Meter)
+	a := c.Account(u.AccountID, u.Window, c.now)
+	limit, _ := c.AccountLimit(u.AccountID)
 	h, before := a.Holder(node), a.Used()
 	a.Spent = addAmounts(a.Spent, u.Spent)
 	h.Held = min(u.Keep, h.Held-min(u.Spent, h.Held))
@@ -356,12 +384,18 @@ func (c *Control) updateShare(node uint64, u *ShareUpdate) {
 	h.Held, h.Want, h.Millis = h.Held+got, u.Need-min(got, u.Need), c.now
 	a.setHolder(h)
 	c.putAccount(a)
-	c.recordSpent(b, &a, before)
+	c.recordSpent(b, &a, before, limit)
 }
 
 // endShares ends every share of a node.
 func (c *Control) endShares(node uint64, how Restart) {
-	for _, old := range slices.Clone(c.accounts.rows) {
+	accounts := slices.Clone(c.accounts.rows)
+	for x := range c.customerAccounts.all {
+		if a := x.(*Account); len(a.Holders) > 0 {
+			accounts = append(accounts, a)
+		}
+	}
+	for _, old := range accounts {
 		if old.Holder(node) == (Holder{Node: node}) {
 			continue
 		}
@@ -372,19 +406,22 @@ func (c *Control) endShares(node uint64, how Restart) {
 		}
 		a.setHolder(Holder{Node: node})
 		c.putAccount(a)
-		c.recordSpent(c.budgets.get(a.Budget), &a, before)
+		limit, _ := c.AccountLimit(a.AccountID)
+		c.recordSpent(c.budgets.get(a.Budget), &a, before, limit)
 	}
 }
 
 // recordSpent writes an audit record when an account becomes nearly or fully spent.
-func (c *Control) recordSpent(b *Budget, a *Account, before uint64) {
-	limit := b.Limit(a.Meter)
+func (c *Control) recordSpent(b *Budget, a *Account, before, limit uint64) {
 	percent := crossedPercent(before, a.Used(), limit)
 	if percent == 0 {
 		return
 	}
 	r := shard.Record{Verb: shard.VerbBudgetSpent, Fleet: b.Fleet, Task: b.Extension.Task, Detail: wire.Cut(fmt.Sprintf("%s: %d %% of %s are spent", b.Name, percent, a.Meter.Amount(limit)), wire.MaxDetailBytes)}
-	if !a.Meter.PerTask() {
+	if c.inCustomerTable(a.AccountID) {
+		customer, _ := a.Customer()
+		r.Provenance = customerProvenance(customer)
+	} else if !a.Meter.PerTask() {
 		r.Agent = a.Of
 	} else if id, err := shard.ParseTaskID(a.Of); err == nil {
 		r.Task = id

@@ -19,7 +19,9 @@ func (x *Budget) Matches(call *Call) bool {
 	switch {
 	case x.Credential != "" && x.Credential != call.Credential:
 		return false
-	case x.Fleet != "" && x.Fleet != call.Fleet:
+	case x.Extension.EachCustomer && x.Fleet != cmp.Or(call.Fleet, DefaultFleet):
+		return false
+	case !x.Extension.EachCustomer && x.Fleet != "" && x.Fleet != call.Fleet:
 		return false
 	case x.Agent != "" && !matchAgent(x.Agent, call.Agent):
 		return false
@@ -62,6 +64,7 @@ func (c *Control) Payer(agent string) string {
 }
 
 // AccountOf returns the account of a meter that a matching call counts against, if any. payer is from [Control.Payer].
+// It does not apply to a budget with EachCustomer; see [Budget.CustomerLimit].
 func (x *Budget) AccountOf(m Meter, call *Call, payer string) (AccountID, bool) {
 	id := AccountID{Budget: x.Name, Meter: m}
 	switch {
@@ -77,11 +80,11 @@ func (x *Budget) AccountOf(m Meter, call *Call, payer string) (AccountID, bool) 
 
 // countEarlierCalls recomputes the accounts of the limits that are new, or that now match other calls.
 func (c *Control) countEarlierCalls(old, b *Budget) {
-	if c.Format() < shard.Format5 || !b.Extension.Task.IsZero() {
+	if c.Format() < shard.Format5 || !b.Extension.Task.IsZero() || b.Extension.EachCustomer {
 		return
 	}
 	scope := func(x *Budget) Budget {
-		return Budget{Credential: x.Credential, Fleet: x.Fleet, Agent: x.Agent, Each: x.Each, Extension: BudgetExtension{Task: x.Extension.Task}}
+		return Budget{Credential: x.Credential, Fleet: x.Fleet, Agent: x.Agent, Each: x.Each, Extension: BudgetExtension{Task: x.Extension.Task, EachCustomer: x.Extension.EachCustomer}}
 	}
 	for _, m := range []Meter{MeterTokens, MeterNano, MeterMonthTokens, MeterMonthNano} {
 		if b.Limit(m) > 0 && (old.Limit(m) == 0 || scope(old) != scope(b)) {

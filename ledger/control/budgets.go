@@ -43,6 +43,8 @@ type Budget struct {
 type BudgetExtension struct {
 	Task   shard.TaskID // only calls for this task and its descendants match; zero: any
 	Limits [LastMeter + 1 - meterEnd]uint64
+
+	EachCustomer bool // the limits apply to each customer of Fleet separately; since Format9
 }
 
 // Limit returns the budget's limit for a meter, or 0 if it has none.
@@ -67,14 +69,28 @@ func (x *Budget) SetLimit(m Meter, limit uint64) {
 // BudgetPutExtended is a [BudgetPut] that includes the budget's Extension.
 type BudgetPutExtended struct{ Budget }
 
+const (
+	kindBudgetPutExtended wire.Kind = 30
+	kindBudgetPutFormat9  wire.Kind = 83 // a BudgetPutExtended with EachCustomer
+)
+
+// CommandKind implements Command.
+func (c *BudgetPutExtended) CommandKind() wire.Kind {
+	if c.Extension.EachCustomer {
+		return kindBudgetPutFormat9
+	}
+	return kindBudgetPutExtended
+}
+
 // Append implements Command.
 func (c *BudgetPutExtended) Append(dst []byte) []byte {
-	return c.Extension.append(c.appendBase(wire.AppendHead(dst, kindBudgetPutExtended)))
+	return c.Extension.append(c.appendBase(wire.AppendHead(dst, c.CommandKind())))
 }
 
 func (c *BudgetPutExtended) read(r *wire.Reader) {
 	c.readBase(r)
 	c.Extension.read(r)
+	c.Extension.EachCustomer = r.Err == nil && wire.Kind(r.Data[1]) == kindBudgetPutFormat9
 }
 
 // BudgetPut creates or replaces a budget without an Extension. The ledger sets Millis.
@@ -146,11 +162,18 @@ func (c *Control) storeBudget(x *Budget) shard.Outcome {
 	now := *x
 	now.Millis = c.now
 	old, known := c.budgets.value(x.Name)
+	if detail := c.checkCustomerBudget(&old, x); detail != "" {
+		return invalid(detail)
+	}
 	switch old.Millis = c.now; {
 	case old == now:
 		return shard.Outcome{Replayed: true}
 	case !known && c.budgets.full():
 		return invalidf("the limit of %d budgets is reached; remove unused budgets", MaxBudgets)
+	}
+	if old.Fleet != now.Fleet && c.customerAccounts.budgets[x.Name] != nil {
+		c.removeCustomers(x.Name)
+		c.detachCharges(x.Name)
 	}
 	c.budgets.put(&now)
 	c.record(shard.Record{Verb: shard.VerbBudgetPut, Actor: x.By, Fleet: x.Fleet, Detail: now.detail()})
@@ -168,6 +191,9 @@ func (x *Budget) detail() string {
 	if !x.Extension.Task.IsZero() {
 		s += " for task " + x.Extension.Task.String()
 	}
+	if x.Extension.EachCustomer {
+		s += " for each customer"
+	}
 	return wire.Cut(s, wire.MaxDetailBytes)
 }
 
@@ -178,6 +204,7 @@ func (c *Control) budgetRemove(x *BudgetRemove) shard.Outcome {
 		c.managers.remove(managedKey(TableBudgets, x.Name))
 		removeRows(&c.shares, func(s *Share) bool { return s.Budget == x.Name })
 		removeRows(&c.accounts, func(a *Account) bool { return a.Budget == x.Name })
+		c.removeCustomers(x.Name)
 		c.detachCharges(x.Name)
 		c.record(shard.Record{Verb: shard.VerbBudgetRemove, Actor: x.By, Fleet: old.Fleet, Detail: x.Name})
 	}
@@ -262,12 +289,18 @@ func (x *Budget) append(dst []byte) []byte {
 	if dst = x.appendBase(dst); x.Extension != (BudgetExtension{}) {
 		dst = x.Extension.append(dst)
 	}
+	if x.Extension.EachCustomer {
+		dst = wire.AppendBool(dst, true)
+	}
 	return dst
 }
 
 func (x *Budget) read(r *wire.Reader) {
 	if x.readBase(r); r.Err == nil && len(r.Rest()) > 0 {
 		x.Extension.read(r)
+	}
+	if r.Err == nil && len(r.Rest()) > 0 {
+		x.Extension.EachCustomer = r.Bool()
 	}
 }
 

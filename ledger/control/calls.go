@@ -112,8 +112,11 @@ func (c *Control) recordCalls(node, number uint64, calls []Call, detail func(*Ca
 	for i := range calls {
 		k := &calls[i]
 		c.record(shard.Record{Verb: shard.VerbCredentialUse, Task: k.Task, Fleet: wire.Cut(k.Fleet, wire.MaxNameBytes), Agent: wire.Cut(k.Agent, wire.MaxNameBytes), Actor: wire.Cut(k.Actor, wire.MaxNameBytes), StartedMillis: k.Millis,
-			Detail: wire.Cut(detail(k), wire.MaxDetailBytes)})
+			Detail: wire.Cut(detail(k), wire.MaxDetailBytes), Provenance: customerProvenance(wire.Cut(k.Customer, shard.MaxCustomerBytes))})
 		c.spend(k)
+		if k.Fleet == "" && k.Agent != "" { // a refused call may have no agent
+			c.noteFleetless(k)
+		}
 	}
 	return shard.Outcome{}
 }

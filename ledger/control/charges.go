@@ -163,8 +163,9 @@ func (c *Control) setSpent(b *Budget, a Account, spent uint64) {
 	before := a.Used()
 	a.Spent = spent
 	c.putAccount(a)
-	c.recordSpent(b, &a, before)
-	if limit := b.Limit(a.Meter); (before < limit) != (a.Used() < limit) {
+	limit, _ := c.AccountLimit(a.AccountID)
+	c.recordSpent(b, &a, before, limit)
+	if (before < limit) != (a.Used() < limit) {
 		c.revisions[TableBudgets]++ // to calls and deferred tasks, this is like a new limit
 	}
 }

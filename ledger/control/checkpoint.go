@@ -42,10 +42,14 @@ import (
 //	'S' day u32 BE, task, credential 0 agent
 //	                    usage: day, credential, agent, fleet, task, calls, tokens in, tokens out, cost
 //	'B' name            budget: name, credential, fleet, agent, each, one limit per meter, by, updated at;
-//	                    with an extension: task, one limit per further meter
+//	                    with an extension: task, one limit per further meter; since format 9 optionally each customer
 //	'A' budget 0 meter, agent or task
 //	                    account: budget, meter u8, agent or task, window, spent, lost, updated at,
 //	                    [raft ID, held, wanted, queued since, updated at]
+//	'I' budget 0 meter 0 customer
+//	                    customer's account: like 'A', then first used at
+//	'V' budget 0 customer
+//	                    override: key, [meter u8, amount], by, updated at
 //	'H' ID u64 BE        charge: ID, pending path, [budget, meter u8, agent or task], call; since format 9 optionally its customer
 //	'j' budget 0 agent 0 meter
 //	                    share: budget, agent, meter u8, window, drawn, [raft ID, number, granted, held, expiry]
@@ -168,7 +172,11 @@ func (c *Control) reset(cold shard.Cold, appendRecord func([]byte)) {
 		initTable(&c.growth, c, rowGrowth, unlimited),
 		initTable(&c.charges, c, rowCharge, MaxCharges),
 		initTable(&c.purgedFleets, c, rowPurgedFleet, unlimited),
+		c.customerAccounts.attach(c, rowCustomerAccount, TableAccounts, func() customerRow { return new(Account) }),
+		c.overrides.attach(c, rowOverride, TableBudgets, func() customerRow { return new(Override) }),
 	}
+	c.contended = map[string]*Account{}
+	c.fleetless = map[FleetlessCaller]int64{}
 	c.pitfalls.compare = comparePitfallKeys
 }
 
@@ -317,6 +325,9 @@ func (c *Control) Restore(meta []byte) error {
 	}
 	for _, p := range c.pitfalls.rows {
 		c.pitfallBytes += p.size()
+	}
+	for x := range c.customerAccounts.all {
+		c.noteContention(x.(*Account))
 	}
 	c.journal.Restore(formats, h)
 	return nil

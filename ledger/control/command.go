@@ -55,7 +55,9 @@ var commands = [256]commandInfo{
 	kindFleetRetentionFormat9: onControl(shard.Format9, (*Control).fleetRetention),
 
 	// Customers' calls and budgets
-	kindSpendingFormat9: onControl(shard.Format9, (*Control).spending),
+	kindSpendingFormat9:  onControl(shard.Format9, (*Control).spending),
+	kindBudgetPutFormat9: onControl(shard.Format9, (*Control).budgetPutExtended),
+	86:                   onControl(shard.Format9, (*Control).budgetOverride),
 
 	// Dead letters
 	kindFleetRetentionFormat6: onControl(shard.Format6, (*Control).fleetRetention),
@@ -155,12 +157,12 @@ var commands = [256]commandInfo{
 	233: onControl(shard.Format3, (*Control).talliesAdd),
 	234: onControl(shard.Format3, (*Control).scoresPut),
 
-	30:                  onControl(shard.Format3, (*Control).budgetPutExtended),
-	kindSpending:        onControl(shard.Format3, (*Control).spending),
-	32:                  onControl(shard.Format3, (*Control).accountsDelete),
-	kindSpendingFormat4: onControl(shard.Format4, (*Control).spending),
-	34:                  onControl(shard.Format4, (*Control).chargeAdjust),
-	197:                 onControl(shard.Format5, (*Control).costCorrect),
+	kindBudgetPutExtended: onControl(shard.Format3, (*Control).budgetPutExtended),
+	kindSpending:          onControl(shard.Format3, (*Control).spending),
+	32:                    onControl(shard.Format3, (*Control).accountsDelete),
+	kindSpendingFormat4:   onControl(shard.Format4, (*Control).spending),
+	34:                    onControl(shard.Format4, (*Control).chargeAdjust),
+	197:                   onControl(shard.Format5, (*Control).costCorrect),
 
 	187: onControl(shard.Format3, (*Control).credentialUpdate),
 	37:  onControl(shard.Format3, (*Control).outletProgress),

@@ -5,6 +5,37 @@ package control
 import "github.com/quorate/quorate/ledger/internal/wire"
 import "github.com/quorate/quorate/ledger/shard"
 
+const kindBudgetOverride wire.Kind = 86
+
+func (*BudgetOverride) CommandKind() wire.Kind { return kindBudgetOverride }
+
+// Append implements Command.
+func (c *BudgetOverride) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = wire.AppendString(dst, c.Budget)
+	dst = wire.AppendString(dst, c.Customer)
+	dst = wire.AppendUint(dst, uint64(len(c.Limits)))
+	for i := range c.Limits {
+		dst = append(dst, uint8(c.Limits[i].Meter))
+		dst = wire.AppendUint(dst, c.Limits[i].Amount)
+	}
+	dst = wire.AppendString(dst, c.By)
+	return dst
+}
+
+func (c *BudgetOverride) read(r *wire.Reader) {
+	c.Budget = r.Str()
+	c.Customer = r.Text()
+	if n := r.Count(2); n > 0 {
+		c.Limits = make([]MeterLimit, n)
+	}
+	for i := range c.Limits {
+		c.Limits[i].Meter = Meter(r.U8())
+		c.Limits[i].Amount = r.Uint()
+	}
+	c.By = r.Str()
+}
+
 const kindPurgeControlRows wire.Kind = 249
 
 func (*PurgeControlRows) CommandKind() wire.Kind { return kindPurgeControlRows }
@@ -1555,10 +1586,6 @@ func (*TalliesAdd) CommandKind() wire.Kind { return kindTalliesAdd }
 const kindScoresPut wire.Kind = 234
 
 func (*ScoresPut) CommandKind() wire.Kind { return kindScoresPut }
-
-const kindBudgetPutExtended wire.Kind = 30
-
-func (*BudgetPutExtended) CommandKind() wire.Kind { return kindBudgetPutExtended }
 
 const kindAccountsDelete wire.Kind = 32
 

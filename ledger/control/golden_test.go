@@ -19,7 +19,7 @@ import (
 var fieldsAfterFormat2 = map[reflect.Type][]string{
 	reflect.TypeFor[Budget]():     {"Extension"},
 	reflect.TypeFor[Credential](): {"Preset", "PriceTable", "ModelAPI", "Models", "DataClasses", "NeedsLease", "ResultClass", "MaskedArguments"},
-	reflect.TypeFor[Call]():       {"Model", "Root", "Ancestors", "Estimated", "Unpriced"},
+	reflect.TypeFor[Call]():       {"Model", "Root", "Ancestors", "Estimated", "Unpriced", "Customer"},
 }
 
 // fillRandom sets v from small value sets, so that commands often refer to the same objects.

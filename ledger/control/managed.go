@@ -22,7 +22,7 @@ type FleetManaged struct {
 	// the name belongs to an object that the fleet does not manage.
 	ByFleet bool
 	// Change is an encoded [CredentialUpdate], [CredentialRemove], [BudgetPut], [BudgetPutExtended],
-	// [BudgetRemove], [OutletPut] or [OutletRemove].
+	// [BudgetRemove], [BudgetOverride], [OutletPut] or [OutletRemove].
 	Change []byte
 }
 
@@ -37,8 +37,10 @@ func (c *FleetManaged) Unwrap() shard.Command {
 		x = new(CredentialRemove)
 	case kindBudgetPut:
 		x = new(BudgetPut)
-	case kindBudgetPutExtended:
+	case kindBudgetPutExtended, kindBudgetPutFormat9:
 		x = new(BudgetPutExtended)
+	case kindBudgetOverride:
+		x = new(BudgetOverride)
 	case kindBudgetRemove:
 		x = new(BudgetRemove)
 	case kindOutletPut:
@@ -126,7 +128,11 @@ func (c *Control) fleetManaged(m *FleetManaged) shard.Outcome {
 	var a managedAccess
 	var apply func() shard.Outcome
 	fleet, put := m.Fleet, false
-	switch x := m.Unwrap().(type) {
+	change := m.Unwrap()
+	if change != nil && wire.Kinds[change.CommandKind()].Since > c.journal.Rules {
+		change = nil // as in the releases that do not know it
+	}
+	switch x := change.(type) {
 	case *CredentialUpdate:
 		a, fleet, put = c.accessTo(TableCredentials, x.Name, c.credentials.get(x.Name) != nil, m.Fleet), x.Fleet, true
 		apply = func() shard.Outcome { return c.updateCredential(x, m.Fleet) }
@@ -142,6 +148,9 @@ func (c *Control) fleetManaged(m *FleetManaged) shard.Outcome {
 	case *BudgetRemove:
 		a = c.accessTo(TableBudgets, x.Name, c.budgets.get(x.Name) != nil, m.Fleet)
 		apply = func() shard.Outcome { return c.budgetRemove(x) }
+	case *BudgetOverride:
+		a = c.accessTo(TableBudgets, x.Budget, c.budgets.get(x.Budget) != nil, m.Fleet)
+		apply = func() shard.Outcome { return c.budgetOverride(x) }
 	case *OutletPut:
 		a, fleet, put = c.accessToOutlet(x.Name, m.Fleet), x.Fleet, true
 		apply = func() shard.Outcome { return c.outletPut(x) }

@@ -178,15 +178,25 @@ func (c *Control) describeBudget(x *Budget, delegated bool) string {
 	if !x.Extension.Task.IsZero() {
 		members = append(members, "task_id", x.Extension.Task.String())
 	}
-	for m, name := range []string{MeterCalls: "calls_per_minute", MeterTokens: "tokens_per_day", MeterNano: "money_per_day", MeterOpen: "open_calls",
-		MeterMonthTokens: "tokens_per_month", MeterMonthNano: "money_per_month", MeterTaskTokens: "tokens_per_task", MeterTaskNano: "money_per_task"} {
-		if limit := x.Limit(Meter(m)); limit > 0 && strings.HasPrefix(name, "money") {
-			members = append(members, name, decimal(limit, 9))
-		} else if limit > 0 {
-			members = append(members, name, limit)
+	if x.Extension.EachCustomer {
+		members = append(members, "each_customer", true)
+	}
+	for m := MeterCalls; m <= LastMeter; m++ {
+		if x.Limit(m) > 0 {
+			members = append(members, describeLimit(m, x.Limit(m))...)
 		}
 	}
 	return jsonObject(members...)
+}
+
+// describeLimit returns a limit's name and value for [jsonObject].
+func describeLimit(m Meter, limit uint64) []any {
+	name := [...]string{MeterCalls: "calls_per_minute", MeterTokens: "tokens_per_day", MeterNano: "money_per_day", MeterOpen: "open_calls",
+		MeterMonthTokens: "tokens_per_month", MeterMonthNano: "money_per_month", MeterTaskTokens: "tokens_per_task", MeterTaskNano: "money_per_task"}[m]
+	if m.Money() {
+		return []any{name, decimal(limit, 9)}
+	}
+	return []any{name, limit}
 }
 
 // decimal returns n, divided by a power of ten, as a JSON number.

@@ -35,7 +35,7 @@ func ObjectIn(t Table, key string) Object { return Object{byte(t), key} }
 // Default returns, for a setting of one fleet, that of [EveryFleet].
 func (o Object) Default() Object { return Object{o.table, EveryFleet} }
 
-// ObjectOf returns the object that a command stores or deletes, or the zero Object.
+// ObjectOf returns the object that a command stores or deletes, or the zero Object. For an override, it is the budget.
 func ObjectOf(c shard.Command) Object {
 	var o Object
 	switch c := c.(type) {
@@ -59,6 +59,8 @@ func ObjectOf(c shard.Command) Object {
 		o = Object{rowBudget, c.Name}
 	case *BudgetRemove:
 		o = Object{rowBudget, c.Name}
+	case *BudgetOverride:
+		o = Object{rowBudget, c.Budget}
 	case *OutletPut:
 		o = Object{rowOutlet, c.Name}
 	case *OutletRemove:
@@ -256,6 +258,10 @@ func (c *Control) applyOwned(x *shard.Attributed) shard.Outcome {
 	old := c.OwnershipOf(o)
 	c.journal.Caller, c.change = x.By, objectChange{o, c.describe(o)}
 	defer func() { c.journal.Caller, c.change = shard.Principal{}, objectChange{} }()
+	if isOverride(x.Command) { // the budget and its owner stay as they are
+		c.change = objectChange{}
+		return c.apply(x.Command)
+	}
 	out := c.apply(x.Command)
 	if out.Code != shard.OK || x.KeepOwner || !c.exists(o) || !old.Permits(&x.By) {
 		return out
@@ -281,6 +287,14 @@ func (c *Control) applyOwned(x *shard.Attributed) shard.Outcome {
 		}
 	}
 	return out
+}
+
+func isOverride(c shard.Command) bool {
+	if m, ok := c.(*FleetManaged); ok {
+		c = m.Unwrap()
+	}
+	_, ok := c.(*BudgetOverride)
+	return ok
 }
 
 // dropOwnerships deletes the ownership of the objects that the current command has deleted.

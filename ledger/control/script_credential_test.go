@@ -30,6 +30,9 @@ func (s *controlScript) credentialCommand(name string) shard.Command {
 	case "reseal":
 		return &SecretReseal{Name: id, Was: sha256.Sum256([]byte(s.Text("was", ""))), Key: s.Text("key", ""), Sealed: sealed}
 	}
+	if c := s.customerCommand(name); c != nil {
+		return c
+	}
 	if c := s.documentCommand(name); c != nil {
 		return c
 	}
@@ -48,7 +51,7 @@ func (s *controlScript) showCredentials(b *strings.Builder, cmd string) bool {
 		}
 		return true
 	default:
-		return s.showDocuments(b, cmd) || s.showOutlets(b, cmd)
+		return s.showCustomers(b, cmd) || s.showDocuments(b, cmd) || s.showOutlets(b, cmd)
 	}
 	for _, x := range s.control.Credentials() {
 		fmt.Fprintf(b, "%s %s sealed as %s with %s by %s at %d\n", x.Name, x.Origin, x.Sealed, x.Key, x.By, x.Millis)

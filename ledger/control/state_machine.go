@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/quorate/quorate/ledger/internal/journal"
@@ -62,6 +63,11 @@ type Control struct {
 	tallyLog    controlTable[TallyLog, *TallyLog]
 
 	purgedFleets controlTable[PurgedFleet, *PurgedFleet]
+
+	customerAccounts customerTable
+	overrides        customerTable
+	contended        map[string]*Account       // by row key: the customers' accounts that have a queue
+	fleetless        map[FleetlessCaller]int64 // time of the last call; not stored
 
 	retentions       controlTable[Retention, *Retention]
 	recordRetentions controlTable[RecordRetention, *RecordRetention]
@@ -277,6 +283,7 @@ func (c *Control) Clone() *Control {
 	d.now, d.previous, d.index = c.now, c.previous, c.index
 	d.cluster, d.revisions, d.pitfallBytes = c.cluster, c.revisions, c.pitfallBytes
 	d.journal.Restore(journal.Formats{Records: c.journal.RecordVersion, Rules: c.journal.Rules}, c.journal.Head)
+	maps.Copy(d.contended, c.contended)
 	for _, p := range c.placements {
 		p.Voters, p.Learners = slices.Clone(p.Voters), slices.Clone(p.Learners)
 		d.placements = append(d.placements, p)

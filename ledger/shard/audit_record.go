@@ -186,8 +186,9 @@ const (
 	VerbBudgetPut        = "budget_put"
 	VerbBudgetRemove     = "budget_remove"
 	VerbChargeAdjust     = "charge_adjust"
-	VerbBudgetSpent      = "budget_spent"   // the budget is nearly or fully drawn
-	VerbCredentialUse    = "credential_use" // Agent made a call for Task
+	VerbBudgetOverride   = "budget_override" // a customer's amounts were set or removed; since format 9
+	VerbBudgetSpent      = "budget_spent"    // the budget is nearly or fully drawn
+	VerbCredentialUse    = "credential_use"  // Agent made a call for Task
 
 	VerbCertify        = "certify" // RequestDigest: capabilities; ResultDigest: test report; ParamsDigest: Agent's key
 	VerbCertificateEnd = "certificate_end"
@@ -296,7 +297,7 @@ var verbs = []string{
 	VerbBlueprintPut, VerbBlueprintRemove, VerbRestorePoint, VerbAgentOwner, VerbBackup, VerbBackupFailed,
 	VerbFleetAutonomy, VerbFleetRequirements, VerbFleetReservations, VerbResourcePut, VerbResourceDelete,
 	VerbStep, VerbStepOpen, VerbSuspend, VerbResume, VerbOwnerChange, VerbChargeAdjust, VerbDismiss, VerbKeySend, VerbKeyDelete,
-	VerbVerificationEnd,
+	VerbVerificationEnd, VerbBudgetOverride,
 }
 
 // KnownVerb reports whether verb is a valid audit record verb.

@@ -154,6 +154,8 @@ var StoredKinds = []StoredKind{
 	fleetRow("f", "pitfall", PurgeRows).retained(RetainNewest),
 	fleetRow("g", "leadership", PurgeRows).retained(RetainNewest).reset(),
 	fleetRow("A", "budget_account", PurgeWithOwner).retained(RetainInUse),
+	fleetRow("I", "customer_account", PurgeWithOwner).retained(RetainInUse),
+	fleetRow("V", "budget_override", PurgeWithOwner),
 	fleetRow("j", "legacy_budget_share", PurgeWithOwner).retained(RetainInUse),
 	fleetRow("E", "undelivered_event", PurgeWithOwner).retained(RetainNewest),
 	fleetRow("O", "fleet_managed_mark", PurgeWithOwner),

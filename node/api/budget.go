@@ -16,13 +16,15 @@ type Budget struct {
 	Open       uint64      `json:"calls_at_once,omitempty" doc:"Concurrency limit; further calls are queued, with those for higher-priority tasks first"`
 	By         string      `json:"by,omitempty" doc:"Caller name for the audit log; defaults to the X-Quorate-Actor header, then the remote address"`
 	PutAt      *time.Time  `json:"put_at,omitempty"`
-	Use        []BudgetUse `json:"use,omitempty" doc:"Usage of each limit in the current minute, day or month, and of the 100 tasks that spent most"`
+	Use        []BudgetUse `json:"use,omitempty" doc:"Usage of each limit in the current minute, day or month, of the 100 tasks that spent most, and of the 100 fullest accounts of customers"`
 
 	MonthTokens uint64  `json:"tokens_per_month,omitempty" doc:"Resets on the first day of the month, UTC"`
 	MonthMoney  float64 `json:"money_per_month,omitempty" doc:"Resets on the first day of the month, UTC"`
 	TaskTokens  uint64  `json:"tokens_per_task,omitempty" doc:"Limit for each top-level task, or for task_id, with all its descendants and attempts; never resets"`
 	TaskMoney   float64 `json:"money_per_task,omitempty" doc:"Limit for each top-level task, or for task_id, with all its descendants and attempts; never resets"`
 	TaskID      string  `json:"task_id,omitempty" doc:"Match only calls for this task and its descendants"`
+
+	EachCustomer bool `json:"each_customer,omitempty" doc:"Apply the limits to each customer of fleet_id separately, counted from now. Calls without a customer share one account. Excludes each_agent, task_id and limits per task. Ledger format 9"`
 
 	FleetManaged bool   `json:"fleet_managed,omitempty" doc:"The fleet's administrators may change and delete it. Always true if one of them makes the request"`
 	Warning      string `json:"warning,omitempty" doc:"Set if a money budget covers models without a price, and in the response to a put if the budget matches no calls yet"`
@@ -39,6 +41,9 @@ type BudgetUse struct {
 	Spent       float64 `json:"spent,omitempty" doc:"Charged for recorded calls"`
 	Reserved    float64 `json:"reserved,omitempty" doc:"Held by running nodes for calls in flight and future calls"`
 	Unaccounted float64 `json:"unaccounted,omitempty" doc:"Held by nodes that are unreachable or lost their call journal; it counts as spent"`
+
+	Customer   string `json:"customer,omitempty" doc:"Set if the budget applies to each customer"`
+	NoCustomer bool   `json:"no_customer,omitempty" doc:"This is the account that the calls without a customer share"`
 }
 
 // BudgetList is the response to GET /v1/budgets.

@@ -38,7 +38,11 @@ func (j *Journal) Write(r *shard.Record) {
 		if r.Token == "" && r.Actor == j.Caller.Name {
 			r.Token = j.Caller.Token
 			if creators := j.Caller.Creators; len(creators) > 0 {
-				r.Provenance = string((&shard.Provenance{Creators: creators}).Encode())
+				p := shard.Provenance{Creators: creators}
+				if r.Verb == shard.VerbBudgetOverride {
+					p.Customer = shard.DecodeProvenance([]byte(r.Provenance)).Customer
+				}
+				r.Provenance = string(p.Encode())
 			}
 		}
 		old, next := r.Old, r.New

@@ -32,7 +32,7 @@ var verbs = []string{
 	ledger.VerbReserveProlong, ledger.VerbReserveEnd, ledger.VerbReserveExpire, ledger.VerbReservePass, ledger.VerbPitfall,
 	ledger.VerbPitfallRemove, ledger.VerbMessage, ledger.VerbMessageRead, ledger.VerbMessageEnd, ledger.VerbLeaderStand,
 	ledger.VerbLeaderElect, ledger.VerbLeaderRenew, ledger.VerbLeaderEnd, ledger.VerbCredentialPut,
-	ledger.VerbCredentialRemove, ledger.VerbBudgetPut, ledger.VerbBudgetRemove, ledger.VerbChargeAdjust,
+	ledger.VerbCredentialRemove, ledger.VerbBudgetPut, ledger.VerbBudgetRemove, ledger.VerbBudgetOverride, ledger.VerbChargeAdjust,
 	ledger.VerbBudgetSpent, ledger.VerbCredentialUse, ledger.VerbCertify, ledger.VerbCertificateEnd, ledger.VerbOutletPut,
 	ledger.VerbOutletRemove, ledger.VerbChecked, ledger.VerbGatePut, ledger.VerbGateRemove, ledger.VerbBlueprintPut,
 	ledger.VerbBlueprintRemove, ledger.VerbRestorePoint, ledger.VerbFleetAutonomy, ledger.VerbFleetRequirements,

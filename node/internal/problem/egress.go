@@ -222,6 +222,14 @@ func BudgetSpent(name, limit string, until, now int64) *api.Error {
 	return e
 }
 
+// CustomerBlocked reports a limit that an override has set to zero.
+func CustomerBlocked(name, limit string, retryMillis int64) *api.Error {
+	e := budgetSpent.Errorf("budget %s is exhausted: the limit is %s", name, limit).
+		WithHint("raise or remove the override with quorate budget override")
+	e.After = retryAfterMillis(retryMillis)
+	return e
+}
+
 // TaskBudgetSpent reports an exhausted limit per task, which never resets.
 func TaskBudgetSpent(name, limit, task string) *api.Error {
 	e := budgetSpent.Errorf("budget %s is exhausted for task %s and its descendants: the limit is %s", name, task, limit).

@@ -14,6 +14,14 @@ type Throttle struct {
 
 	Spent task.SpentLimit `json:"spent,omitzero"` // set for an exhausted budget that resets
 	Limit uint64          `json:"limit,omitzero"` // the value of that limit at the refusal; 0 before version 0.6
+
+	// Customer is set if the limit is that of one customer. The empty name stands for the tasks without one.
+	Customer *string `json:"customer,omitempty"`
+}
+
+// CoversCustomer reports whether the limit applies to the tasks of a customer, or with "" to those without one.
+func (t *Throttle) CoversCustomer(customer string) bool {
+	return t.Customer == nil || *t.Customer == customer
 }
 
 // NeverResets is the UntilMillis of a limit that waiting cannot lift, such as a budget per task.
@@ -27,26 +35,36 @@ func (t *Throttle) Explains(millis int64) bool {
 	return t != nil && millis <= t.UntilMillis+ThrottleSlackMillis
 }
 
-// IsLifted reports whether the exhausted limit has changed since the refusal, and now admits the agent's calls.
-func (t *Throttle) IsLifted(c *control.Control, agent string, millis int64) bool {
-	b := c.Budget(t.Spent.Budget)
-	hasChanged := b == nil || b.Limit(control.Meter(t.Spent.Meter)) != t.Limit
-	return t.Limit > 0 && hasChanged && !IsSpent(c, t.Spent, agent, millis)
+// IsLifted reports whether the exhausted limit has changed since the refusal, and now admits the calls of an agent for
+// a customer.
+func (t *Throttle) IsLifted(c *control.Control, agent, customer string, millis int64) bool {
+	limit, limited := c.AccountLimit(accountOf(c, t.Spent, agent, customer))
+	isKnown := t.Limit > 0 || t.Customer != nil && t.Spent.Budget != "" // an override may have set the limit to 0
+	hasChanged := !limited || limit != t.Limit
+	return isKnown && hasChanged && !IsSpent(c, t.Spent, agent, customer, millis)
 }
 
-// IsSpent reports whether a budget has the given limit, and an agent has exhausted it.
-func IsSpent(c *control.Control, limit task.SpentLimit, agent string, millis int64) bool {
-	b := c.Budget(limit.Budget)
-	m := control.Meter(limit.Meter)
-	if b == nil || b.Limit(m) == 0 {
+// IsSpent reports whether a budget has the given limit, and it is exhausted for the calls of an agent for a customer.
+func IsSpent(c *control.Control, limit task.SpentLimit, agent, customer string, millis int64) bool {
+	id := accountOf(c, limit, agent, customer)
+	amount, limited := c.AccountLimit(id)
+	if !limited {
 		return false
 	}
-	id := control.AccountID{Budget: limit.Budget, Meter: m}
-	if b.Each {
+	a := c.Account(id, id.Meter.Window(millis), millis)
+	return a.Used() >= amount
+}
+
+func accountOf(c *control.Control, limit task.SpentLimit, agent, customer string) control.AccountID {
+	id := control.AccountID{Budget: limit.Budget, Meter: control.Meter(limit.Meter)}
+	switch b := c.Budget(id.Budget); {
+	case b == nil:
+	case b.Extension.EachCustomer:
+		return control.CustomerAccount(id.Budget, id.Meter, customer)
+	case b.Each:
 		id.Of = c.Payer(agent)
 	}
-	a := c.Account(id, m.Window(millis), millis)
-	return a.Used() >= b.Limit(m)
+	return id
 }
 
 // SetThrottle records that the current attempt at a held task was throttled. If the attempt is throttled more

@@ -1,6 +1,7 @@
 package budget
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,6 +26,8 @@ type Request struct {
 
 	// TaskGuessed omits the task from the call's records until [Keeper.ConfirmTask]. The task's limits still apply.
 	TaskGuessed bool
+	// CustomerIsCertain keeps the customer of a guessed task in the records.
+	CustomerIsCertain bool
 
 	Tokens, Nano uint64 // to reserve
 }
@@ -86,6 +89,9 @@ func (k *Keeper) Admit(ctx context.Context, r Request) (*Ticket, error) {
 // reserve makes one attempt to reserve from all accounts. It releases k.mu while it waits.
 func (k *Keeper) reserve(ctx context.Context, t *Ticket) error {
 	revision, accounts := k.revision, k.accountsOf(&t.Call)
+	if err := k.checkBlocked(accounts); err != nil {
+		return err
+	}
 	costs := !t.Free && slices.ContainsFunc(accounts, func(id control.AccountID) bool { return metered(id.Meter) })
 	for _, id := range accounts {
 		if err := k.acquire(ctx, t, id); err != nil {
@@ -124,7 +130,14 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id control.AccountID) e
 	now := k.Cluster.Now()
 	s := k.shareOf(shareKey{id, id.Meter.Window(now)}, now)
 	s.used = now
-	if need := s.need(t); need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
+	need := s.need(t)
+	if id.OfCustomer() {
+		if s.revision != k.revision || now >= s.viewed+watchEvery.Milliseconds() {
+			k.refresh(s, now)
+		}
+		s.lastNeed = cmp.Or(s.lastNeed, need) // the first request also asks for a spare share
+	}
+	if need == 0 || len(s.waiters) == 0 && !s.yields && s.covers(need, now) {
 		s.take(t, need)
 		k.changed(s, now)
 		return nil
@@ -138,9 +151,9 @@ func (k *Keeper) acquire(ctx context.Context, t *Ticket, id control.AccountID) e
 	}
 	s.waiters = slices.DeleteFunc(s.waiters, func(w *Ticket) bool { return w == t })
 	if id.Meter == control.MeterOpen {
-		return problem.BudgetBusy.Errorf("budget %s is at its limit of %d concurrent calls", id.Budget, s.limit)
+		return &busyError{id, problem.BudgetBusy.Errorf("budget %s is at its limit of %d concurrent calls%s", id.Budget, s.limit, describeCustomer(id))}
 	}
-	return problem.BudgetBusy.Errorf("calls in flight have reserved the remainder of budget %s (%s)", id.Budget, id.Meter.Amount(uint64(s.limit)))
+	return &busyError{id, problem.BudgetBusy.Errorf("calls in flight have reserved the remainder of budget %s (%s)", id.Budget, describeLimit(id, s.limit))}
 }
 
 // meterOrder is the order of reservation. Limits that fewer callers share come first, so that a call
@@ -152,7 +165,11 @@ var meterOrder = [...]control.Meter{control.MeterTaskTokens, control.MeterTaskNa
 func (k *Keeper) accountsOf(c *control.Call) (list []control.AccountID) {
 	var matching []*control.Budget
 	for _, b := range k.budgets {
-		if b.Matches(c) {
+		switch {
+		case !b.Matches(c):
+		case b.Extension.EachCustomer: // these come first, so that a customer who waits holds nothing that others need
+			list = k.appendCustomerAccounts(list, b, c)
+		default:
 			matching = append(matching, b)
 		}
 	}
@@ -182,6 +199,9 @@ func (k *Keeper) start(t *Ticket) {
 	for i := range t.holds {
 		if h := &t.holds[i]; h.Meter == control.MeterCalls { // no outcome refunds it, so nobody should wait for one
 			h.reserved, h.unrecorded, h.amount = h.reserved-h.amount, h.unrecorded+h.amount, 0
+			if h.OfCustomer() {
+				k.customers.counted = append(k.customers.counted, h.share)
+			}
 			k.changed(h.share, t.Call.Millis)
 		}
 	}
@@ -193,6 +213,9 @@ func (k *Keeper) record(kind byte, t *Ticket, c *control.Call, pending string) {
 	e := &entry{id: t.id, call: *c, pending: pending}
 	if t.TaskGuessed {
 		copyTask(&e.call, &control.Call{})
+	}
+	if t.CustomerIsCertain {
+		e.call.Customer = c.Customer
 	}
 	for _, h := range t.holds {
 		canRise := c.Estimated && h.format >= ledger.Format4
@@ -216,6 +239,7 @@ func copyTask(to, from *control.Call) {
 	to.Task = from.Task
 	to.Root = from.Root
 	to.Ancestors = from.Ancestors
+	to.Customer = from.Customer
 }
 
 // ConfirmTask adds the guessed task to the records of a call that is not yet settled.

@@ -57,7 +57,7 @@ func (k *Keeper) Run(ctx context.Context) {
 		}
 		k.mu.Lock()
 		interval := recordEvery
-		if len(k.shares) > 0 {
+		if k.countShares() > 0 {
 			interval = watchEvery
 		}
 		k.mu.Unlock()
@@ -73,7 +73,8 @@ func (k *Keeper) Run(ctx context.Context) {
 	k.journal.stopped = true // calls that end later are recovered as estimates
 }
 
-// next returns the batch to send, or nil. It examines every share if all is set, and otherwise the hot ones.
+// next returns the batch to send, or nil. It examines every share if all is set, and otherwise the hot ones. For
+// customers, see customers.go.
 func (k *Keeper) next(periodic, all bool) *batch {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -104,24 +105,34 @@ func (k *Keeper) next(periodic, all bool) *batch {
 
 // dueShares refreshes shares, forgets unused ones, and returns those that need a command.
 func (k *Keeper) dueShares(now int64, periodic, all bool) (due []*share) {
-	shares := k.hot
 	if all {
-		shares = k.shares
+		k.heatCustomers(periodic)
+		for _, s := range k.shares {
+			due = k.examine(due, s, now, periodic)
+		}
 	}
-	for key, s := range shares {
-		k.refresh(s, now)
-		if _, ok := s.plan(now, periodic, k.closing); ok {
-			due = append(due, s)
-		} else if !s.yields && len(s.waiters) == 0 {
-			delete(k.hot, key)
+	for _, s := range k.hot {
+		if !all || s.OfCustomer() {
+			due = k.examine(due, s, now, periodic)
 		}
-		if periodic {
-			s.peak = max(s.peak/2, s.reserved+s.unrecorded)
-		}
-		if s.unused(now) {
-			delete(k.shares, key)
-			delete(k.hot, key)
-		}
+	}
+	return due
+}
+
+// examine refreshes a share, appends it to due if it needs a command, and forgets it if it is unused.
+func (k *Keeper) examine(due []*share, s *share, now int64, periodic bool) []*share {
+	k.refresh(s, now)
+	if _, ok := s.plan(now, periodic, k.closing); ok {
+		due = append(due, s)
+	} else if !s.yields && len(s.waiters) == 0 {
+		delete(k.hot, s.shareKey)
+	}
+	if periodic {
+		s.peak = max(s.peak/2, s.reserved+s.unrecorded)
+	}
+	if s.unused(now) {
+		delete(k.sharesLike(s.AccountID), s.shareKey)
+		delete(k.hot, s.shareKey)
 	}
 	return due
 }
@@ -203,7 +214,7 @@ func (k *Keeper) send(ctx context.Context, b *batch) {
 // backOff rejects the waiting calls because the control shard is unavailable, and pauses. It returns false if ctx ends.
 func (k *Keeper) backOff(ctx context.Context, err error) bool {
 	k.mu.Lock()
-	for _, s := range k.shares {
+	for _, s := range k.hot { // it has every share for which a call waits
 		if s.reserved == 0 { // otherwise a local call may make room
 			s.rejectAll(err)
 		}

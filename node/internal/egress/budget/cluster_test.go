@@ -161,6 +161,7 @@ func (n *testNode) Reachable(node uint64) bool    { return n.c.node(int(node-1))
 // origin makes calls, and keeps the bill for those that a node admitted.
 type origin struct {
 	model        string
+	customer     string
 	quote, cost  uint64 // tokens
 	takes        time.Duration
 	calls        atomic.Int64
@@ -169,7 +170,7 @@ type origin struct {
 
 // call returns "", or the code of the error that rejected the call.
 func (o *origin) call(n *testNode) string {
-	t, err := n.Admit(n.ctx, Request{Tokens: o.quote, Call: ledger.Call{Credential: "k", Model: o.model, Out: o.quote}})
+	t, err := n.Admit(n.ctx, Request{Tokens: o.quote, Call: ledger.Call{Credential: "k", Model: o.model, Customer: o.customer, Out: o.quote}})
 	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Code
 	} else if err != nil || n.ctx.Err() != nil {

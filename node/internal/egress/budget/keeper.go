@@ -45,12 +45,13 @@ type Keeper struct {
 	caughtUp atomic.Bool     // the replica has been current since the process started
 	running  map[string]bool // unfinished tasks, which Sweep skips until it has examined all others
 
-	mu       sync.Mutex
-	budgets  []*control.Budget // sorted by name; replaced, never modified
-	revision uint64            // counts the changes of budgets
-	shares   map[shareKey]*share
-	hot      map[shareKey]*share // shares that Run examines at every wake-up
-	serial   uint64              // the last call ID
+	mu        sync.Mutex
+	budgets   []*control.Budget   // sorted by name; replaced, never modified
+	revision  uint64              // counts the changes of budgets
+	shares    map[shareKey]*share // except those of customers
+	customers customerShares
+	hot       map[shareKey]*share // shares that Run examines at every wake-up
+	serial    uint64              // the last call ID
 
 	journal      *journal // nil until the first use
 	journalState          // without the calls of sending
@@ -66,7 +67,7 @@ type Keeper struct {
 // New returns a Keeper. It touches no file until it is used.
 func New(cfg Config) *Keeper {
 	return &Keeper{Config: cfg, wake: make(chan struct{}, 1), shares: map[shareKey]*share{}, hot: map[shareKey]*share{},
-		running: map[string]bool{}}
+		customers: customerShares{byKey: map[shareKey]*share{}}, running: map[string]bool{}}
 }
 
 // BudgetsChanged applies the current limits to all shares. Call it after each change of the budgets
@@ -80,7 +81,7 @@ func (k *Keeper) BudgetsChanged() {
 	for _, s := range k.shares {
 		k.refresh(s, now)
 	}
-	k.Wake()
+	k.Wake() // Run refreshes the customers' shares for which calls wait
 }
 
 func (k *Keeper) loadBudgets() { k.Cluster.View(func(c *control.Control) { k.budgets = c.Budgets() }) }
@@ -92,7 +93,7 @@ func (k *Keeper) Wake() { route.Wake(k.wake) }
 func (k *Keeper) Flush(ctx context.Context) {
 	k.mu.Lock()
 	k.closing = true
-	empty, drained := len(k.finished)+len(k.shares) == 0 && k.sending == nil, k.drained.Next()
+	empty, drained := len(k.finished)+k.countShares() == 0 && k.sending == nil, k.drained.Next()
 	k.mu.Unlock()
 	if !empty {
 		k.Wake()

@@ -42,7 +42,7 @@ func (k *Keeper) open() {
 // there is nothing to send yet, or the control shard is unavailable.
 func (k *Keeper) verify(ctx context.Context) bool {
 	k.mu.Lock()
-	verified, needed := k.verified, len(k.finished)+len(k.budgets)+len(k.shares) > 0
+	verified, needed := k.verified, len(k.finished)+len(k.budgets)+k.countShares() > 0
 	k.mu.Unlock()
 	if verified || !needed {
 		return verified
@@ -78,7 +78,7 @@ func (k *Keeper) verify(ctx context.Context) bool {
 func (k *Keeper) discard(count int) {
 	for _, e := range k.finished[:count] {
 		for _, c := range e.charges {
-			k.shares[shareKey{c.AccountID, c.Window}].unrecorded -= int64(c.Spent)
+			k.sharesLike(c.AccountID)[shareKey{c.AccountID, c.Window}].unrecorded -= int64(c.Spent)
 		}
 	}
 	k.finished, k.recovered = k.finished[count:], k.recovered-count

@@ -47,7 +47,9 @@ type share struct {
 	queued         bool // the ledger has this node in the account's queue
 
 	accountView
-	strandedSince int64 // when calls began to wait only for unreachable nodes; 0 if they do not
+	viewed        int64  // time of the view
+	revision      uint64 // Keeper.revision at that time
+	strandedSince int64  // when calls began to wait only for unreachable nodes; 0 if they do not
 }
 
 // accountView is the state of an account in the local replica.
@@ -66,10 +68,14 @@ type accountView struct {
 }
 
 func (k *Keeper) shareOf(key shareKey, now int64) *share {
-	s := k.shares[key]
+	shares := k.sharesLike(key.AccountID)
+	s := shares[key]
 	if s == nil {
 		s = &share{shareKey: key, used: now}
-		k.shares[key] = s
+		shares[key] = s
+		if key.OfCustomer() {
+			k.customers.add(s)
+		}
 		k.refresh(s, now)
 	}
 	return s
@@ -88,9 +94,8 @@ func (k *Keeper) read(s *share, now int64) (granted int64) {
 	var a control.Account
 	var v accountView
 	k.Cluster.View(func(c *control.Control) {
-		if b := c.Budget(s.Budget); b != nil {
-			v.limit = int64(min(b.Limit(s.Meter), maxAmount))
-		}
+		limit, _ := c.AccountLimit(s.AccountID)
+		v.limit = int64(min(limit, maxAmount))
 		a, v.full, v.format = c.Account(s.AccountID, s.window, now), !c.HasRoomFor(s.AccountID), c.Format()
 	})
 	v.spent, v.available = int64(a.Used()), int64(a.Available(k.Node, uint64(v.limit), now))
@@ -107,7 +112,10 @@ func (k *Keeper) read(s *share, now int64) (granted int64) {
 			v.largestRival = max(v.largestRival, int64(h.Held))
 		}
 	}
-	if s.accountView = v; v.yields {
+	s.accountView = v
+	s.viewed = now
+	s.revision = k.revision
+	if v.yields {
 		k.hot[s.shareKey] = s
 	}
 	return granted
@@ -218,6 +226,9 @@ func (s *share) refusal(now int64) error {
 	switch {
 	case s.limit == 0 || s.window != s.Meter.Window(now):
 		return errChanged
+	case s.full && s.OfCustomer():
+		return &busyError{s.AccountID, problem.BudgetBusy.Errorf("budget %s already has %d accounts of customers, which is the limit", s.Budget, control.MaxCustomerAccounts).
+			WithHint("accounts are deleted when their day or month ends; use fewer limits in this budget, or divide the customers among fleets")}
 	case s.full:
 		return problem.BudgetBusy.Errorf("budget %s already has accounts for %d agents or tasks, which is the limit", s.Budget, control.MaxAccounts)
 	case s.format < ledger.Format3 && s.syncing: // the replica may or may not include the batch
@@ -225,9 +236,9 @@ func (s *share) refusal(now int64) error {
 	case left <= 0 && s.Meter.PerTask():
 		return problem.TaskBudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Of)
 	case left <= 0:
-		return &SpentError{s.AccountID, uint64(s.limit), problem.BudgetSpent(s.Budget, s.Meter.Amount(uint64(s.limit)), s.Meter.End(s.window), now)}
+		return &SpentError{s.AccountID, uint64(s.limit), problem.BudgetSpent(s.Budget, describeLimit(s.AccountID, s.limit), s.Meter.End(s.window), now)}
 	case s.strandedSince != 0 && now >= s.strandedSince+strandedMillis:
-		return &SpentError{s.AccountID, uint64(s.limit), problem.BudgetStranded(s.Budget, s.Meter.Amount(uint64(s.limit)), strandedRetry)}
+		return &SpentError{s.AccountID, uint64(s.limit), problem.BudgetStranded(s.Budget, describeLimit(s.AccountID, s.limit), strandedRetry)}
 	}
 	return nil
 }

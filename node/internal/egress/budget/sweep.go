@@ -26,9 +26,11 @@ func (k *Keeper) Sweep(ctx context.Context, finished func(ctx context.Context, t
 	now := k.Cluster.Now()
 	command := &control.AccountsDelete{IdleSince: now - crowdedMillis}
 	var budgets [][]*control.Account
+	var customers []control.CustomerView
 	k.Cluster.View(func(c *control.Control) {
 		for _, b := range c.Budgets() {
 			budgets = append(budgets, c.StoredAccounts(b.Name))
+			customers = append(customers, c.Customers(b))
 		}
 	})
 	examined := 0
@@ -54,6 +56,9 @@ func (k *Keeper) Sweep(ctx context.Context, finished func(ctx context.Context, t
 	}
 	if examined < sweepTasks {
 		clear(k.running)
+	}
+	for _, view := range customers {
+		obsoleteCustomerAccounts(command, view, now)
 	}
 	if len(command.Accounts) > 0 {
 		_, _ = k.Cluster.Propose(ctx, []ledger.Command{command}) // the next sweep tries again

@@ -31,13 +31,15 @@ type budgetState struct {
 	*control.Budget
 	fleetManaged bool
 	accounts     []control.Account
+	customers    control.CustomerView
+	now          int64
 }
 
 func (n *Credentials) budgetStates() (list []budgetState) {
 	now := n.LedgerMillis()
 	n.Control.View(func(c *control.Control) {
 		for _, b := range c.Budgets() {
-			list = append(list, budgetState{b, c.ManagedBy(control.TableBudgets, b.Name) != "", c.Accounts(b, now)})
+			list = append(list, budgetState{b, c.ManagedBy(control.TableBudgets, b.Name) != "", c.Accounts(b, now), c.Customers(b), now})
 		}
 	})
 	return list
@@ -52,7 +54,7 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 		v := budgetToAPI(b.Budget, b.fleetManaged)
 		var tasks []api.BudgetUse
 		for _, a := range b.accounts {
-			if u := n.use(b.Budget, &a); u.TaskID != "" {
+			if u := n.use(&a, b.Limit(a.Meter)); u.TaskID != "" {
 				tasks = append(tasks, u)
 			} else {
 				v.Use = append(v.Use, u)
@@ -62,33 +64,64 @@ func (n *Credentials) budgetsHere(ctx context.Context, _ none) (api.BudgetList, 
 			return cmp.Or(cmp.Compare(b.Percent, a.Percent), cmp.Compare(b.Spent, a.Spent))
 		})
 		v.Use = append(v.Use, tasks[:min(len(tasks), maxListedTasks)]...)
+		v.Use = append(v.Use, n.fullestCustomers(&b)...)
 		out.Budgets = append(out.Budgets, v)
 	}
 	return out, nil
 }
 
-// use describes an account. The share of an unreachable node counts as spent until that node accounts for it.
-func (n *Credentials) use(b *control.Budget, a *control.Account) api.BudgetUse {
-	var reserved, unaccounted uint64 = 0, a.Lost
+// accountUsage divides an account's amounts.
+type accountUsage struct {
+	reserved, unaccounted uint64
+	used                  uint64 // counts against the limit
+}
+
+// usageOf counts the share of an unreachable node as spent, until that node accounts for it.
+func (n *Credentials) usageOf(a *control.Account) accountUsage {
+	u := accountUsage{unaccounted: a.Lost}
 	for _, h := range a.Holders {
 		if a.Meter == control.MeterOpen || h.Node == n.ID.RaftID || n.InSandbox() || n.Peers.Up(h.Node) {
-			reserved += h.Held
+			u.reserved += h.Held
 		} else {
-			unaccounted += h.Held
+			u.unaccounted += h.Held
 		}
 	}
-	used, unit := a.Spent+unaccounted, 1.0
+	u.used = a.Spent + u.unaccounted
 	if a.Meter == control.MeterOpen {
-		used = reserved
-	} else if a.Meter.Money() {
-		unit = nano
+		u.used = u.reserved
 	}
+	return u
+}
+
+// inUnit converts a meter's amount to the unit of its API field.
+func inUnit(m control.Meter, amount uint64) float64 {
+	if m.Money() {
+		return float64(amount) / nano
+	}
+	return float64(amount)
+}
+
+// percentOf returns the used part of a limit. A limit of zero is full.
+func percentOf(used, limit uint64) float64 {
+	if limit == 0 {
+		return 100
+	}
+	return float64(used) * 100 / float64(limit)
+}
+
+// use describes an account with the given limit.
+func (n *Credentials) use(a *control.Account, limit uint64) api.BudgetUse {
 	const maxPercent = 1e9 // fits a 32-bit int
-	u := api.BudgetUse{Limit: fields[a.Meter], Percent: int(min(float64(used)*100/float64(b.Limit(a.Meter)), maxPercent)),
-		Spent: float64(a.Spent) / unit, Reserved: float64(reserved) / unit, Unaccounted: float64(unaccounted) / unit}
-	if a.Meter.PerTask() {
+	amounts := n.usageOf(a)
+	u := api.BudgetUse{Limit: fields[a.Meter], Percent: int(min(percentOf(amounts.used, limit), maxPercent)),
+		Spent: inUnit(a.Meter, a.Spent), Reserved: inUnit(a.Meter, amounts.reserved), Unaccounted: inUnit(a.Meter, amounts.unaccounted)}
+	switch customer, ofCustomer := a.Customer(); {
+	case ofCustomer:
+		u.Customer = customer
+		u.NoCustomer = customer == ""
+	case a.Meter.PerTask():
 		u.TaskID = a.Of
-	} else {
+	default:
 		u.AgentID = a.Of
 	}
 	if a.Meter.Resets() {
@@ -99,15 +132,16 @@ func (n *Credentials) use(b *control.Budget, a *control.Account) api.BudgetUse {
 
 // checkBudgets adds health warnings for budgets that are nearly spent, or partly held by lost nodes.
 func (n *Credentials) checkBudgets(add route.AddCheck) {
-	var unaccounted []string
+	budgets := n.budgetStates()
+	unaccounted := n.checkCustomers(add, budgets)
 	spent := map[string][]string{} // by fleet
 	now := n.LedgerMillis()
-	for _, b := range n.budgetStates() {
+	for _, b := range budgets {
 		for _, a := range b.accounts {
 			if !a.Meter.Money() && !a.Meter.Tokens() || a.Meter.PerTask() && a.Millis < now-taskWarnMillis {
 				continue
 			}
-			u := n.use(b.Budget, &a)
+			u := n.use(&a, b.Limit(a.Meter))
 			if u.Percent >= nearlySpent {
 				spent[b.Fleet] = append(spent[b.Fleet], b.Name)
 			}
@@ -128,7 +162,7 @@ func (n *Credentials) checkBudgets(add route.AddCheck) {
 
 var (
 	descLimit = prometheus.NewDesc("quorate_l2_budget_limit", "A limit of a budget, such as money_per_day. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
-	descUsed  = prometheus.NewDesc("quorate_l2_budget_used", "The amount of a budget's limit that is used; for a limit per agent or task, the highest. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
+	descUsed  = prometheus.NewDesc("quorate_l2_budget_used", "The amount of a budget's limit that is used; for a limit per agent, task or customer, the highest. Only the control shard's leader reports it.", []string{"budget", "limit"}, nil)
 )
 
 // budgetMetrics exports one series per limit of a budget, so [control.MaxBudgets] bounds their number.
@@ -146,32 +180,18 @@ func (m budgetMetrics) Collect(ch chan<- prometheus.Metric) {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return
 	}
-	var list []prometheus.Metric
-	now := n.LedgerMillis()
-	n.Control.View(func(c *control.Control) {
-		for _, b := range c.Budgets() {
-			var used [len(fields)]float64
-			for _, a := range c.Accounts(b, now) {
-				u := n.use(b, &a)
-				if a.Meter == control.MeterOpen {
-					u.Spent = u.Reserved
-				}
-				used[a.Meter] = max(used[a.Meter], u.Spent+u.Unaccounted)
-			}
-			for i, name := range fields {
-				if name == "" || b.Limit(control.Meter(i)) == 0 {
-					continue
-				}
-				limit := float64(b.Limit(control.Meter(i)))
-				if control.Meter(i).Money() {
-					limit /= nano
-				}
-				list = append(list, prometheus.MustNewConstMetric(descLimit, prometheus.GaugeValue, limit, b.Name, name),
-					prometheus.MustNewConstMetric(descUsed, prometheus.GaugeValue, used[i], b.Name, name))
+	for _, b := range n.budgetStates() {
+		var used [len(fields)]uint64
+		note := func(a *control.Account, _ uint64) { used[a.Meter] = max(used[a.Meter], n.usageOf(a).used) }
+		for i := range b.accounts {
+			note(&b.accounts[i], 0)
+		}
+		b.customers.EachCurrent(b.now, note)
+		for m := control.MeterCalls; m <= control.LastMeter; m++ {
+			if b.Limit(m) > 0 {
+				ch <- prometheus.MustNewConstMetric(descLimit, prometheus.GaugeValue, inUnit(m, b.Limit(m)), b.Name, fields[m])
+				ch <- prometheus.MustNewConstMetric(descUsed, prometheus.GaugeValue, inUnit(m, used[m]), b.Name, fields[m])
 			}
 		}
-	})
-	for _, x := range list {
-		ch <- x
 	}
 }

@@ -40,6 +40,11 @@ func (n *Credentials) PutBudget(ctx context.Context, in api.Budget) (api.Budget,
 	if err := n.Upgraded(ctx, "budgets"); err != nil {
 		return api.Budget{}, err
 	}
+	if in.EachCustomer {
+		if err := n.RequireFormat(ctx, ledger.Format9, "a budget for each customer"); err != nil {
+			return api.Budget{}, err
+		}
+	}
 	b := budgetFromAPI(&in)
 	var put ledger.Command = &control.BudgetPut{Budget: b}
 	if b.Extension != (control.BudgetExtension{}) {
@@ -115,8 +120,13 @@ func (n *Credentials) changeBudget(ctx context.Context, name, manager string, c 
 	return err
 }
 
+func badMoney(x float64) bool { return !(x == 0 || x >= 1e-6 && x <= maxMoney) }
+
+func errLimitOutOfRange() error {
+	return problem.InvalidBudget.Errorf("a limit is out of range: counts must be 0 to %d, and money 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
+}
+
 func checkBudget(in *api.Budget) error {
-	badMoney := func(x float64) bool { return !(x == 0 || x >= 1e-6 && x <= maxMoney) }
 	task, err := ledger.ParseTaskID(in.TaskID)
 	switch {
 	case in.Name == "" || len(in.Name) > maxNameBytes || strings.Trim(in.Name, nameChars) != "" || strings.Trim(in.Name, ".") == "":
@@ -126,7 +136,7 @@ func checkBudget(in *api.Budget) error {
 	case in.TaskID != "" && (err != nil || task.IsZero()):
 		return problem.InvalidBudget.Errorf("task_id %.80q is not a task ID; see quorate task list", in.TaskID)
 	case max(in.Calls, in.Tokens, in.Open, in.MonthTokens, in.TaskTokens) > maxLimit || badMoney(in.Money) || badMoney(in.MonthMoney) || badMoney(in.TaskMoney):
-		return problem.InvalidBudget.Errorf("a limit is out of range: counts must be 0 to %d, and money 0 or 0.000001 to %.0f", uint64(maxLimit), maxMoney)
+		return errLimitOutOfRange()
 	case in.FleetManaged && in.FleetID == "":
 		return problem.InvalidBudget.Errorf("fleet_managed requires fleet_id")
 	case pattern.Has(in.FleetID + in.Credential):
@@ -140,7 +150,7 @@ func checkBudget(in *api.Budget) error {
 			return e
 		}
 	}
-	return nil
+	return checkEachCustomer(in)
 }
 
 // RemoveBudget deletes a budget.
@@ -184,6 +194,7 @@ func (n *Credentials) BudgetList(ctx context.Context) (api.BudgetList, error) {
 func budgetFromAPI(in *api.Budget) control.Budget {
 	b := control.Budget{Name: in.Name, Credential: in.Credential, Fleet: in.FleetID, Agent: in.Agent, Each: in.Each, By: in.By}
 	b.Extension.Task, _ = ledger.ParseTaskID(in.TaskID) // zero if there is none
+	b.Extension.EachCustomer = in.EachCustomer
 	money := func(x float64) uint64 { return uint64(math.Round(x * nano)) }
 	for m, limit := range map[control.Meter]uint64{control.MeterCalls: in.Calls, control.MeterOpen: in.Open, control.MeterTokens: in.Tokens, control.MeterNano: money(in.Money),
 		control.MeterMonthTokens: in.MonthTokens, control.MeterMonthNano: money(in.MonthMoney), control.MeterTaskTokens: in.TaskTokens, control.MeterTaskNano: money(in.TaskMoney)} {
@@ -195,7 +206,7 @@ func budgetFromAPI(in *api.Budget) control.Budget {
 func budgetToAPI(b *control.Budget, fleetManaged bool) api.Budget {
 	at := time.UnixMilli(b.Millis).UTC()
 	v := api.Budget{Name: b.Name, Credential: b.Credential, FleetID: b.Fleet, Agent: b.Agent, Each: b.Each, Calls: b.Limits[control.MeterCalls], Tokens: b.Limits[control.MeterTokens],
-		Money: float64(b.Limits[control.MeterNano]) / nano, Open: b.Limits[control.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged,
+		Money: float64(b.Limits[control.MeterNano]) / nano, Open: b.Limits[control.MeterOpen], By: b.By, PutAt: &at, FleetManaged: fleetManaged, EachCustomer: b.Extension.EachCustomer,
 		MonthTokens: b.Limit(control.MeterMonthTokens), MonthMoney: float64(b.Limit(control.MeterMonthNano)) / nano,
 		TaskTokens: b.Limit(control.MeterTaskTokens), TaskMoney: float64(b.Limit(control.MeterTaskNano)) / nano}
 	if !b.Extension.Task.IsZero() {

@@ -32,6 +32,18 @@ var (
 		ops.View, ops.ByHandler, ops.NoInput((*Credentials).BudgetList), ops.Client("Budgets"))
 	_ = ops.Declare(Ops, "remove_budget", "DELETE /v1/budgets/{name}", "Delete a budget.",
 		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).RemoveBudget), ops.Client("RemoveBudget"))
+	_ = ops.Declare(Ops, "get_customer_budget", "GET /v1/budgets/{name}/customers/{id}", "Get a customer's spending and remaining amounts in a budget with each_customer, also before the customer's first call.",
+		ops.View, ops.ByHandler, (*Credentials).getCustomer)
+	_ = ops.Declare(Ops, "put_budget_override", "PUT /v1/budgets/{name}/customers/{id}", "Replace one customer's amounts in a budget with each_customer. Omitted amounts follow the budget, and zero refuses every call. The usage is kept.",
+		ops.Operate, ops.ByHandler, (*Credentials).putOverride)
+	_ = ops.Declare(Ops, "remove_budget_override", "DELETE /v1/budgets/{name}/customers/{id}", "Delete a customer's override, if there is one. The usage is kept.",
+		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).removeOverride))
+	_ = ops.Declare(Ops, "get_no_customer_budget", "GET /v1/budgets/{name}/no-customer", "Get the spending and remaining amounts of the account that the calls without a customer share.",
+		ops.View, ops.ByHandler, (*Credentials).getShared)
+	_ = ops.Declare(Ops, "put_no_customer_override", "PUT /v1/budgets/{name}/no-customer", "Replace the amounts of the account that the calls without a customer share.",
+		ops.Operate, ops.ByHandler, (*Credentials).putSharedOverride)
+	_ = ops.Declare(Ops, "remove_no_customer_override", "DELETE /v1/budgets/{name}/no-customer", "Delete the override of the calls without a customer, if there is one.",
+		ops.Operate, ops.ByHandler, ops.NoOutput((*Credentials).removeSharedOverride))
 	_ = ops.Declare(Ops, "list_charges", "GET /v1/charges", "List the proxied calls that were charged an estimate, newest first.",
 		ops.View, ops.ByHandler, ops.NoInput((*Credentials).Charges), ops.Client("Charges"))
 	_ = ops.Declare(Ops, "adjust_charge", "PUT /v1/charges/{id}", "Replace the amounts of a charge in the costs and in its budgets, with an audit record.",

@@ -234,6 +234,7 @@ func (n *Credentials) Check(ctx context.Context, add route.AddCheck) {
 	n.checkHolds(add)
 	n.checkBudgets(add)
 	n.checkScopes(add)
+	n.checkMissedCalls(add)
 	n.checkUnnamedCalls(add)
 	n.checkUnpriced(ctx, add)
 	n.checkMetering(add)

@@ -57,15 +57,15 @@ func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command)
 		if limit.Budget == "" {
 			limit, _ = lease.QuotedLimit(t.Error)
 		}
-		if limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit, t.Agent) {
+		if limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit, &t) {
 			list = append(list, &task.Wake{ID: id, Epoch: t.Epoch})
 		}
 	}
 	return list
 }
 
-func (n *Credentials) spent(limit task.SpentLimit, agent string) (spent bool) {
-	now := n.LedgerMillis()
-	n.Control.View(func(c *control.Control) { spent = lease.IsSpent(c, limit, agent, now) })
+func (n *Credentials) spent(limit task.SpentLimit, t *task.Task) (spent bool) {
+	now, customer := n.LedgerMillis(), ledger.DecodeProvenance(t.Spec.Provenance).Customer
+	n.Control.View(func(c *control.Control) { spent = lease.IsSpent(c, limit, t.Agent, customer, now) })
 	return spent
 }

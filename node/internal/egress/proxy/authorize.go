@@ -37,6 +37,8 @@ type worker struct {
 	Classes   []string        `json:"classes,omitempty"`   // see classesOf
 	Epoch     uint64          `json:"epoch,omitempty"`
 
+	Customer string `json:"customer,omitempty"` // since format 9
+
 	Listens bool `json:"listens,omitempty"` // the response to heldTasksRequest.Listening
 
 	declared bool // the task is an action that its agent has declared
@@ -51,6 +53,7 @@ type worker struct {
 // attribute sets the fields of a call that say whose it is.
 func (w *worker) attribute(x *control.Call) {
 	x.Agent, x.Fleet = w.Agent, w.Fleet
+	x.Customer = w.Customer
 	if w.Task != "" {
 		x.Task, _ = ledger.ParseTaskID(w.Task) // it comes from a lease
 	}
@@ -62,7 +65,10 @@ func (w *worker) attribute(x *control.Call) {
 }
 
 // authKey is the authorization cache key within one credential.
-type authKey struct{ token, agent string }
+type authKey struct {
+	token, agent string
+	direct       bool // see identifyDirect
+}
 
 type authEntry struct {
 	of    *control.Credential // version of the credential that the check used
@@ -106,7 +112,7 @@ func (e *authCache) note(x *credential.Parsed, q authKey, who worker, node uint6
 // authorize checks that an unnamed call may use credential x, and returns an agent and task that entitle it.
 func (n *Proxy) authorize(ctx context.Context, x *credential.Parsed, held heldTasksRequest) (worker, error) {
 	c, agent := api.CallerOf(ctx), held.Agent
-	q, now := authKey{c.Token, agent}, n.NowMillis()
+	q, now := authKey{token: c.Token, agent: agent}, n.NowMillis()
 	if last, ok := n.authorized.find(x, q); ok && now < last.until {
 		same := held
 		same.Agent = last.who.Agent

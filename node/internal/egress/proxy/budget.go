@@ -51,7 +51,7 @@ func (n *Proxy) budgetRequest(r *http.Request, c *call) budget.Request {
 		Model: shorten(q.Model), In: q.In, Out: q.Out, Nano: q.Nano, Unpriced: q.Unpriced}
 	c.who.attribute(&record)
 	reserved := c.meter.Reservation()
-	return budget.Request{Call: record, Free: q.Free, Exempt: c.usesNoBudget(), TaskGuessed: c.isGuessed(),
+	return budget.Request{Call: record, Free: q.Free, Exempt: c.usesNoBudget(), TaskGuessed: c.isGuessed(), CustomerIsCertain: c.customerIsCertain,
 		Urgency: urgencies[c.who.Priority], Tokens: reserved.Tokens(), Nano: reserved.Nano}
 }
 

@@ -14,6 +14,8 @@ import (
 const (
 	agentHeader = "X-Quorate-Agent"
 	taskHeader  = "X-Quorate-Task"
+	// customerHeader names the customer of a call that no task's customer covers; see customer.go.
+	customerHeader = "X-Quorate-Customer"
 	// possibleCallerHeader names another task that may be using the named task's client. Its data classes apply too.
 	possibleCallerHeader = "X-Quorate-Possible-Caller"
 )

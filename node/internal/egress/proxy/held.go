@@ -229,7 +229,7 @@ func (n *Proxy) describeHolder(ctx context.Context, t *api.Task) (who worker, er
 	}
 	id, _ := ledger.ParseTaskID(t.TaskID) // a node has rendered it
 	old, known := n.confirmed.get(id)
-	who = worker{Agent: t.AgentID, Task: t.TaskID, Epoch: t.Epoch, Fleet: t.FleetID, Priority: t.Priority,
+	who = worker{Agent: t.AgentID, Task: t.TaskID, Epoch: t.Epoch, Fleet: t.FleetID, Priority: t.Priority, Customer: t.Customer,
 		Ancestors: old.who.Ancestors, Classes: classesOf(t), declared: t.SelfLeased}
 	if owner, tested := n.fleets.Owner(t.FleetID); tested == t.AgentID {
 		who.Fleet = owner

@@ -10,16 +10,25 @@ import (
 	"github.com/quorate/quorate/node/internal/problem"
 )
 
-// identify sets the agent and task of a call, or refuses the call.
+// identify sets the agent, task and customer of a call, or refuses the call.
 func (n *Proxy) identify(ctx context.Context, c *call) error {
 	caller := api.CallerOf(ctx)
 	if agent := c.in.Header.Get(agentHeader); agent != "" && !caller.SpeaksFor(agent) {
 		return problem.AgentNotYours(caller.Name, agent, caller.Agents)
 	}
-	if name := c.leaseName(); name.Task != "" {
-		return n.identifyNamed(ctx, c, name)
+	err := n.readCustomer(ctx, c)
+	if err != nil {
+		return err
 	}
-	return n.identifyUnnamed(ctx, c)
+	if name := c.leaseName(); name.Task != "" {
+		err = n.identifyNamed(ctx, c, name)
+	} else {
+		err = n.identifyUnnamed(ctx, c)
+	}
+	if err != nil {
+		return err
+	}
+	return c.applyCustomer()
 }
 
 func (n *Proxy) identifyUnnamed(ctx context.Context, c *call) error {
@@ -28,6 +37,9 @@ func (n *Proxy) identifyUnnamed(ctx context.Context, c *call) error {
 	}
 	if c.of.NeedsLease {
 		return problem.CredentialNotYours.Errorf("credential %s serves only calls that name their lease", c.name).WithHint("%s", taskKeyHint)
+	}
+	if c.namedCustomer != "" {
+		return n.identifyDirect(ctx, c)
 	}
 	who, err := n.findWorker(ctx, c)
 	c.attributeTo(who)

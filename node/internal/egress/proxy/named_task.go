@@ -173,7 +173,7 @@ func (n *Proxy) ignoreName(ctx context.Context, c *call, name taskkey.Key, t *ap
 		return c.errNotHolder(name)
 	case isKey, t.TaskID == "", state.Terminal():
 		return nil
-	case n.mayEscapeBudget(c, t.FleetID):
+	case n.mayEscapeBudget(c, t):
 		return errUnconfirmed(name.Task)
 	}
 	c.who = worker{Agent: c.who.Agent, Fleet: c.who.Fleet} // without an epoch, the call may still be the named task's
@@ -214,14 +214,15 @@ func (n *Proxy) checkNotRevokedHere(c *call, name taskkey.Key) error {
 	return nil
 }
 
-// mayEscapeBudget reports whether a budget would count a call only if it belonged to a task of a fleet.
-func (n *Proxy) mayEscapeBudget(c *call, fleet string) bool {
+// mayEscapeBudget reports whether a budget would count a call only if it belonged to a task.
+func (n *Proxy) mayEscapeBudget(c *call, t *api.Task) bool {
 	return slices.ContainsFunc(n.secrets.Budgets(), func(b *control.Budget) bool {
-		if b.Credential != "" && b.Credential != c.name || b.Fleet != "" && b.Fleet != fleet {
+		if b.Credential != "" && b.Credential != c.name || b.Fleet != "" && b.Fleet != t.FleetID {
 			return false
 		}
 		perTask := b.Limit(control.MeterTaskTokens) > 0 || b.Limit(control.MeterTaskNano) > 0
-		return perTask || b.Fleet != "" && b.Fleet != c.who.Fleet
+		perCustomer := b.Extension.EachCustomer && t.Customer != c.namedCustomer
+		return perTask || perCustomer || b.Fleet != "" && b.Fleet != c.who.Fleet
 	})
 }
 

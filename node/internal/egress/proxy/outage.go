@@ -92,7 +92,7 @@ func (c *call) reportOutage() {
 		return
 	}
 	c.outageReported = true
-	if c.message != nil {
+	if c.message != nil && !c.isDirect() {
 		c.waitsFor = waitForOutage
 	}
 	c.notifyFailure(throttleNotice{Unavailable: c.origin.Host})
@@ -124,6 +124,9 @@ func (c *call) reportInterruption() {
 
 // notifyFailure adds the caller to a notice, and sends it to every node.
 func (c *call) notifyFailure(notice throttleNotice) {
+	if c.isDirect() {
+		return
+	}
 	until := c.n.LedgerMillis() + namedOutageMillis
 	if c.tasks.Task == "" {
 		until = c.n.LedgerMillis() + unnamedOutageMillis

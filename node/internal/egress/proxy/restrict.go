@@ -111,6 +111,12 @@ func (n *Proxy) checkClasses(ctx context.Context, c *call) error {
 // too many.
 func (n *Proxy) possibleTasks(ctx context.Context, c *call) ([]worker, error) {
 	switch {
+	case c.isDirect():
+		held, _, err := n.listHeld(ctx, c, c.tool != nil)
+		if len(held) >= maxWorking {
+			return nil, err
+		}
+		return slices.Clone(held), err
 	case c.who.Task == "":
 		return nil, nil
 	case c.tasks.Task != "" && c.mayBeCached():

@@ -40,6 +40,10 @@ type call struct {
 	searched  chan struct{} // closed after the search for the payer; nil if there is none
 	runsAlone atomic.Bool   // the search has found no other task; see payer.go
 
+	namedCustomer     string // from customerHeader
+	addsCustomer      bool   // who.Customer comes from the header, not from a task
+	customerIsCertain bool   // every task that the call may belong to has who.Customer
+
 	in      *http.Request // the caller's request
 	trusted bool          // the origin may have a private address
 	probeAt int64         // when the call became the probe of a hold; 0 if it is none
@@ -189,6 +193,9 @@ func (n *Proxy) begin(c *call, w http.ResponseWriter, r *http.Request) (err erro
 	}
 	if err = n.readQuote(c, r); err == nil {
 		err = n.disambiguate(r.Context(), c)
+	}
+	if err == nil {
+		err = n.checkOneCustomer(r.Context(), c)
 	}
 	if err != nil {
 		c.held.close()

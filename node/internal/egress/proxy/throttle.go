@@ -34,26 +34,36 @@ type throttleNotice struct {
 
 // refused marks the caller's tasks as throttled if err reports a spent or busy budget, or a busy origin.
 func (n *Proxy) refused(c *call, err error) {
+	var customer *string
+	if budget.ConcernsOneCustomer(err) {
+		if c.addsCustomer { // no task has that customer, so no override could wake it
+			return
+		}
+		customer = &c.who.Customer
+	}
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "budget_spent" && e.Retry == api.RetryNo {
 		c.tasks.Task = c.who.Task // the caller's other tasks have budgets of their own
 		n.throttle(c, lease.Throttle{UntilMillis: lease.NeverResets, Reason: e.Detail})
 	} else if ok && e.Code == "budget_spent" && e.After > dayMillis && n.FormatOf(spec.ControlShard) < ledger.Format4 {
 		n.throttle(c, lease.Throttle{UntilMillis: n.LedgerMillis() + recheckMillis, Reason: e.Detail})
 	} else if ok && (e.Code == "budget_spent" || e.Code == "upstream_busy") {
-		limit := lease.Throttle{UntilMillis: n.LedgerMillis() + int64(e.After), Reason: e.Detail}
+		limit := lease.Throttle{UntilMillis: n.LedgerMillis() + int64(e.After), Reason: e.Detail, Customer: customer}
 		if spent, ok := errors.AsType[*budget.SpentError](err); ok {
 			limit.Spent = task.SpentLimit{Budget: spent.Account.Budget, Meter: uint8(spent.Account.Meter)}
 			limit.Limit = spent.Limit
 		}
 		n.throttle(c, limit)
 	} else if ok && e.Code == "budget_busy" {
-		n.throttle(c, lease.Throttle{UntilMillis: n.LedgerMillis() + unstatedDeferral.Milliseconds(), Reason: e.Detail})
+		n.throttle(c, lease.Throttle{UntilMillis: n.LedgerMillis() + unstatedDeferral.Milliseconds(), Reason: e.Detail, Customer: customer})
 	}
 }
 
 // throttle marks the caller's tasks as throttled on every node. If such a task then fails, it is deferred
 // until the limit resets.
 func (n *Proxy) throttle(c *call, limit lease.Throttle) {
+	if c.isDirect() {
+		return
+	}
 	limit.Fleet = c.tasks.Fleet
 	notice := throttleNotice{Caller: c.tasks, Limit: limit}
 	n.NotifyPeers(route.NotifyThrottled, notice)
@@ -62,7 +72,11 @@ func (n *Proxy) throttle(c *call, limit lease.Throttle) {
 
 func (n *Proxy) markThrottled(_ uint64, notice throttleNotice) {
 	q := notice.Caller
-	n.agents.NoteRejection(agents.Rejection{Caller: fmt.Sprint(q), Agents: n.agentsOf(q), TaskID: q.Task, Throttle: notice.Limit,
+	caller := fmt.Sprint(q)
+	if customer := notice.Limit.Customer; customer != nil { // one customer's rejection must not replace another's
+		caller += " for " + *customer
+	}
+	n.agents.NoteRejection(agents.Rejection{Caller: caller, Agents: n.agentsOf(q), TaskID: q.Task, Throttle: notice.Limit,
 		Unavailable: notice.Unavailable, Interrupted: notice.Interrupted})
 }
 

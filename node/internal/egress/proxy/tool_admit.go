@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"slices"
 	"sync"
 	"time"
 
@@ -24,6 +25,8 @@ type toolCall struct {
 	call     *call
 	creators []string // the tasks that it may be part of, sorted
 	revoked  []worker // other tasks whose handlers may still run
+
+	heldClasses []string // of the caller's tasks, if the call is direct
 
 	lease api.Claim // set by admit, like the next two fields
 	task  string
@@ -55,6 +58,11 @@ func (t *toolCall) admit(ctx context.Context) error {
 
 func (t *toolCall) withCreators(ctx context.Context) context.Context {
 	classes, _ := t.revokedClasses()
+	for _, class := range t.heldClasses {
+		if task.Sensitive(class) && !slices.Contains(classes, class) {
+			classes = append(classes, class)
+		}
+	}
 	ctx = tasks.WithParentClasses(ctx, classes)
 	if len(t.creators) == 1 {
 		return api.WithCreator(ctx, t.creators[0])
@@ -120,6 +128,7 @@ func (t *toolCall) action(ctx context.Context) api.ActionRequest {
 	c := t.call
 	return api.ActionRequest{AgentID: c.who.Agent, InstanceID: instancePrefix + rand.Text(), TaskSpec: api.TaskSpec{
 		FleetID:      cmp.Or(c.who.Fleet, api.CallerOf(ctx).Fleet, api.DefaultFleet),
+		Customer:     c.namedCustomer,
 		Action:       c.name,
 		Target:       c.message.Name,
 		Input:        c.message.Arguments,

@@ -57,6 +57,9 @@ func (t *toolCall) series(ctx context.Context, key []byte, action *api.ActionReq
 	if len(t.creators) != 1 { // otherwise the task's next holder may use the approval
 		parts = append(parts, api.CallerOf(ctx).Name, c.in.Header.Get(agentHeader))
 	}
+	if c.addsCustomer { // one customer's call must not use another's approval
+		parts = append(parts, customerHeader, c.namedCustomer)
+	}
 	return seriesName(key, append(parts, t.creators...)...)
 }
 

@@ -50,6 +50,9 @@ func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
+	if c.isDirect() {
+		return c.tool.noteHeldClasses(ctx, held)
+	}
 	confirmed := slices.IndexFunc(held, func(w worker) bool { return !w.Requeued })
 	switch {
 	case len(held) == 0:

@@ -300,6 +300,13 @@ func (d *openAPIChecker) handoffs() {
 func (d *openAPIChecker) collaboration() {
 	d.call(200, "heartbeats", "POST /v1/agents/heartbeats", `{"heartbeats":[{"agent_id":"a","load":0.5},{"agent_id":"nobody"}]}`)
 	d.call(200, "put_budget", "PUT /v1/budgets/calls", `{"calls_per_minute":60}`)
+	d.call(200, "put_budget", "PUT /v1/budgets/calls", `{"calls_per_minute":60,"fleet_id":"default","each_customer":true}`)
+	d.call(200, "put_budget_override", "PUT /v1/budgets/calls/customers/cus_81", `{"money_per_month":200}`)
+	d.call(200, "get_customer_budget", "GET /v1/budgets/calls/customers/cus_81", "")
+	d.call(204, "remove_budget_override", "DELETE /v1/budgets/calls/customers/cus_81", "")
+	d.call(200, "put_no_customer_override", "PUT /v1/budgets/calls/no-customer", `{"calls_at_once":0}`)
+	d.call(200, "get_no_customer_budget", "GET /v1/budgets/calls/no-customer", "")
+	d.call(204, "remove_no_customer_override", "DELETE /v1/budgets/calls/no-customer", "")
 	d.call(200, "list_budgets", "GET /v1/budgets", "")
 	d.call(200, "get_built_in_price", "GET /v1/prices?model=gpt-5", "")
 	d.call(200, "list_charges", "GET /v1/charges", "")

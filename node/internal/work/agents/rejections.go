@@ -124,7 +124,8 @@ func (r *rejections) blame(id ledger.TaskID, epoch uint64, t *api.Task, suspects
 	}
 	for _, x := range suspects {
 		limit := &x.Throttle
-		if x.millis >= t.AssignedAt.UnixMilli() && coversFleet(limit, t.FleetID) && (longest == nil || limit.UntilMillis > longest.UntilMillis) {
+		coversTask := coversFleet(limit, t.FleetID) && limit.CoversCustomer(t.Customer)
+		if x.millis >= t.AssignedAt.UnixMilli() && coversTask && (longest == nil || limit.UntilMillis > longest.UntilMillis) {
 			longest = limit
 		}
 	}

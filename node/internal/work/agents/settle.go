@@ -379,8 +379,11 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 		if err != nil || throttle == nil || t.Guarantee == ledger.BestEffort.String() && throttle.UntilMillis != lease.NeverResets || throttle.Fleet != "" && t.FleetID != throttle.Fleet {
 			continue
 		}
+		if !throttle.CoversCustomer(t.Customer) {
+			continue
+		}
 		spent[i] = throttle.Spent
-		isLifted := n.isLifted(throttle, cmp.Or(s.AgentID, agent))
+		isLifted := n.isLifted(throttle, cmp.Or(s.AgentID, agent), t.Customer)
 		if released {
 			if isLifted {
 				s.RetryAfterSeconds = liftedDelaySeconds
@@ -410,9 +413,9 @@ const liftedDelaySeconds = 0.001
 
 // isLifted reports whether a budget was raised while the attempt went on. The raise has woken only the tasks that were
 // already deferred, and the searches for later ones become rare.
-func (n *Agents) isLifted(throttle *lease.Throttle, agent string) (lifted bool) {
+func (n *Agents) isLifted(throttle *lease.Throttle, agent, customer string) (lifted bool) {
 	now := n.LedgerMillis()
-	n.Control.View(func(c *control.Control) { lifted = throttle.IsLifted(c, agent, now) })
+	n.Control.View(func(c *control.Control) { lifted = throttle.IsLifted(c, agent, customer, now) })
 	return lifted
 }
 

@@ -36,7 +36,8 @@ func (s *Service) throttled(c *task.SaveSteps, asked []api.StepRequest) bool {
 		return false
 	}
 	t, err := s.tasks.Task(s.Ctx, c.ID.String(), 0)
-	return err == nil && repeatable(&t) && (limit.Fleet == "" || limit.Fleet == t.FleetID)
+	coversTask := (limit.Fleet == "" || limit.Fleet == t.FleetID) && limit.CoversCustomer(t.Customer)
+	return err == nil && repeatable(&t) && coversTask
 }
 
 // repeatable reports whether a task's attempt may be interrupted and run again.

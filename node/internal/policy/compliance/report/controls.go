@@ -17,7 +17,7 @@ const maxValueBytes = 32 << 20
 var (
 	// accessVerbs change objects that can name any fleet's agents and services, unless they belong to one fleet.
 	accessVerbs = []string{ledger.VerbTokenPut, ledger.VerbTokenRemove, ledger.VerbCredentialPut, ledger.VerbCredentialRemove,
-		ledger.VerbBudgetPut, ledger.VerbBudgetRemove, ledger.VerbOutletPut, ledger.VerbOutletRemove, ledger.VerbAgentPermit}
+		ledger.VerbBudgetPut, ledger.VerbBudgetRemove, ledger.VerbBudgetOverride, ledger.VerbOutletPut, ledger.VerbOutletRemove, ledger.VerbAgentPermit}
 	policyVerbs = []string{ledger.VerbFleetRetention, ledger.VerbFleetAutonomy, ledger.VerbFleetRequirements, ledger.VerbFleetReservations}
 	// movingVerbs can give an existing object another fleet.
 	movingVerbs = []string{ledger.VerbGatePut, ledger.VerbCredentialPut, ledger.VerbBudgetPut, ledger.VerbOutletPut}
