@@ -93,16 +93,54 @@ func TestFindCustomerAmongStubs(t *testing.T) {
 
 // An unread message is cancelled with the customer whose run it would start.
 func TestFindMessagesOfCustomer(t *testing.T) {
-	w := newKeyWorld(t, 1)
-	w.do(&shard.Format{Version: shard.Format9})
-	first := w.message("1")
-	s := testSpec()
-	s.Provenance = provenanceOfCustomer("ann")
-	first.Task = submitOf(shard.NewTaskID(1, w.now, 1), s).Append(nil)
-	w.do(first)
+	w := newCustomerKey(t, "ann")
 	w.send("2")
 	for customer, want := range map[string]int{"ann": 1, "bob": 0} {
 		found, _, err := w.shards[1].FindMessages(&Search{Customer: customer}, w.now, KeyHash{})
 		w.equal("unread messages of "+customer, len(must(found, err)), want)
 	}
+}
+
+func (w *keyWorld) messageOf(customer, value string) *KeySend {
+	s := testSpec()
+	s.Provenance = provenanceOfCustomer(customer)
+	m := w.message(value)
+	m.Task = submitOf(shard.NewTaskID(1, w.now, w.r.Uint64()), s).Append(nil)
+	return m
+}
+
+// newCustomerKey returns a key whose open run has a customer.
+func newCustomerKey(t *testing.T, customer string) *keyWorld {
+	w := newKeyWorld(t, 1)
+	w.do(&shard.Format{Version: shard.Format9})
+	w.do(w.messageOf(customer, "1"))
+	return w
+}
+
+func TestRepairedKeyKeepsItsCustomer(t *testing.T) {
+	for _, idle := range []bool{false, true} {
+		w := newCustomerKey(t, "ann")
+		if idle {
+			w.complete("1")
+		}
+		s, cold := w.shards[1], w.colds[1]
+		w.checkpoint(1)
+		head := keyedRow(prefixKeyHead, w.ref.Hash())
+		cold.Write(nil, [][]byte{head[:]})
+		loadRepaired(t, s, cold, s.appendMeta(nil))
+		w.want(shard.CustomerDiffers, w.messageOf("bob", "2"))
+	}
+}
+
+func TestKeyLosesItsCustomerWithItsState(t *testing.T) {
+	w := newCustomerKey(t, "ann")
+	last := w.message("2")
+	last.StateTTLMillis = 1000
+	w.do(last)
+	w.complete("1")
+	w.complete("2")
+	w.want(shard.CustomerDiffers, w.messageOf("bob", "3"))
+	w.now += 1000
+	w.do(w.messageOf("bob", "3"))
+	w.equal("the input of the next customer's run", string(w.open().Spec.Input), "")
 }

@@ -90,20 +90,20 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 		if i == n/2 || i == n*3/4 {
 			c = map[bool]shard.Command{true: &shard.AuditFormat{Version: shard.AuditFormatNow}, false: &shard.Format{Version: shard.FormatNow}}[i == n/2]
 		}
-		if i > n*3/4 || i%50 == 0 { // an earlier format rejects a customer
-			c = withCustomer(c, i)
-		}
-		log, at = append(log, c.Append(nil)), append(at, shard.At{Index: uint64(i/3 + 1), Term: 1, TimeMillis: now})
+		log, at = append(log, withCustomer(c, i, n).Append(nil)), append(at, shard.At{Index: uint64(i/3 + 1), Term: 1, TimeMillis: now})
 	}
 	return log, at
 }
 
-// withCustomer gives most commands that create or find a task one of two customers. n selects the variant.
-func withCustomer(c shard.Command, n int) shard.Command {
-	customer := []string{"", "c1", "c2"}[n%3]
+// withCustomer gives most commands that create or find a task one of two customers. c is at position i of n.
+func withCustomer(c shard.Command, i, n int) shard.Command {
+	if i < n*3/4 && i%50 != 0 { // an earlier format rejects a customer
+		return c
+	}
+	customer := []string{"", "c1", "c2"}[i%3]
 	switch c := c.(type) {
 	case *Submit:
-		if n%7 == 0 {
+		if i%7 == 0 {
 			return &RecallForCustomer{Recall{Fleet: c.Spec.Fleet, Key: c.Spec.Key, RequestHash: c.RequestHash}, customer}
 		}
 		c.Spec.Provenance = provenanceOfCustomer(customer)

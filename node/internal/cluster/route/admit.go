@@ -64,15 +64,9 @@ func (n *Router) admit(shard uint32, c ledger.Command, nowMillis int64) error {
 		}
 		return nil
 	case *task.Recall:
-		if c.Agent != "" {
-			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
-		}
-		return nil
+		return n.admitRecall(shard, c)
 	case *task.RecallForCustomer:
-		if c.Agent != "" {
-			return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
-		}
-		return nil
+		return n.admitRecall(shard, &c.Recall)
 	case *task.Fail:
 		id, agent, epoch, verb = c.ID, c.Agent, c.Epoch, "fail"
 		c.AssignedMillis, c.StartedMillis, c.StolenFrom, v = d.AdmitSettlement(c.ID, c.Agent, c.Epoch, nowMillis)
@@ -227,4 +221,11 @@ func (n *Router) repeatsSuspension(shard uint32, c *task.Claim, verb string) (re
 		m.View(func(t *task.Tasks) { repeats = t.EndedBy(c) })
 	}
 	return repeats
+}
+
+func (n *Router) admitRecall(shard uint32, c *task.Recall) error {
+	if c.Agent == "" {
+		return nil
+	}
+	return n.admitAgain(shard, ledger.TaskID{}, c.Fleet, c.Key, c.Agent)
 }

@@ -81,6 +81,10 @@ func TestOnlySubmittersNameCustomers(t *testing.T) {
 		both := must(worker.Submit(ctx, api.TaskSpec{Action: "run", Target: "other", CreatorTaskID: root, ParentTaskID: other}))(t)
 		expect(t, "the customer of a task whose parent has another than its creator", c.Task(both.TaskID).Customer, "ann")
 
+		must(c.Admin.Cancel(ctx, other, ""))(t)
+		fork := must(worker.Fork(api.WithCreator(ctx, root), other, api.ForkRequest{}))(t)
+		expect(t, "the customer of a fork whose original has another than its creator", fork.Customer, "ann")
+
 		h := take(c, "a", "run:job")
 		foreign := child("foreign", "1")
 		foreign.Task.Customer = "bob"
