@@ -168,3 +168,21 @@ func (w *team) claimTaskOf(customer string) holder {
 	h.Lease = new(w.Task(root)).AsLease()
 	return h
 }
+
+func TestUnknownCreatorEscapesNoCustomerBudget(t *testing.T) {
+	inTeam(t, func(w *team) {
+		h := w.claimTaskOf("cus_81")
+		w.submit(w.ann, api.TaskSpec{Action: "job", Target: "it", Customer: "cus_82"})
+		h.tool("claim_task", `"me":"second","can":["job:*"],"wait":5`)
+		if got := w.Task(h.tool("submit_task", toolArguments(w.spec("part")))).Customer; got != "" {
+			w.t.Errorf("without a budget: the customer is %q, want no guess", got)
+		}
+		w.ok(w.Admin.PutBudget(w.t.Context(), api.Budget{Name: "plans", FleetID: "pay", EachCustomer: true, Calls: 5}))
+		if got := h.tool("submit_task", toolArguments(w.spec("part"))); got != "creator_ambiguous" {
+			w.t.Errorf("under a customer budget: got %s, want creator_ambiguous", got)
+		}
+		if got := w.Task(h.tool("submit_task", toolArguments(w.spec("part"))+`,"me":"second"`)).Customer; got != "cus_82" {
+			w.t.Errorf("by the agent's name: the customer is %q, want cus_82", got)
+		}
+	})
+}

@@ -15,7 +15,7 @@ import (
 // guess would charge and erase unrelated work, so the new task gets no ancestor. Instead:
 //
 //   - It inherits the people and data classes of every possible creator, so their rules apply.
-//   - It is rejected if it could escape a budget for a tree, or the erasure of sensitive data.
+//   - It is rejected if it could escape a budget for a tree or a customer, or the erasure of sensitive data.
 
 type possibleCreatorsKey struct{}
 
@@ -45,8 +45,18 @@ func (n *Tasks) inheritFromPossibleCreators(ctx context.Context, p *ledger.Prove
 		if slices.ContainsFunc(from.Classes, task.Sensitive) || n.hasTreeBudget(fleet, from.Ancestors) {
 			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, which has sensitive data or a budget", id), nil
 		}
+		if from.Customer != "" && from.Customer != p.Customer && n.hasCustomerBudget(fleet) {
+			return problem.CreatorAmbiguous.Errorf("the call does not say whether it is part of task %s, whose customer has a budget", id), nil
+		}
 	}
 	return nil, nil
+}
+
+func (n *Tasks) hasCustomerBudget(fleet string) (found bool) {
+	n.Control.View(func(c *control.Control) {
+		found = slices.ContainsFunc(c.Budgets(), func(b *control.Budget) bool { return b.Extension.EachCustomer && b.Fleet == fleet })
+	})
+	return found
 }
 
 // hasTreeBudget reports whether a budget may count a fleet's task together with one of its ancestors.
