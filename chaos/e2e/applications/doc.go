@@ -17,6 +17,8 @@
 //     "go test -tags e2e ./chaos/e2e/applications -run RollingUpgradeWithSteps".
 //   - Each of a thousand runs receives its provider's callbacks once, while nodes and workers are killed. Run
 //     "go test -tags e2e ./chaos/e2e/applications -run CallbacksThroughKills".
+//   - The code of the guide to customers works in all three languages, and a chat fails at once at its budget. Run
+//     "go test -tags e2e ./chaos/e2e/applications -run CustomersGuide -args -python PATH".
 //   - In Python, suspensions, stops, concurrent branches, effects and asyncio timeouts save the right steps. Run
 //     "go test -tags e2e ./chaos/e2e/applications -run PythonSteps".
 //   - The OpenAI Agents SDK for Python repeats no finished model or tool call after a kill or a wait. Run
