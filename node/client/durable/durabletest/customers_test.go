@@ -1,6 +1,7 @@
 package durabletest_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -207,6 +208,36 @@ func TestDeployKeepsTheResultsOfCustomers(t *testing.T) {
 				t.Errorf("%d tasks have run, want %d", len(runs.entries), 2*len(c.before))
 			}
 		})
+	}
+}
+
+func TestDeployThatAddsTheCustomerRepeatsNoEffect(t *testing.T) {
+	var events customerLog
+	declare := func(options ...durable.Option) (billingApp, *durable.Declared[any, any]) {
+		app := newBillingApp(t, new(customerLog))
+		note := func(_ context.Context, event string) (any, error) {
+			events.add(event, nil)
+			return nil, nil
+		}
+		pay := durable.Effect(app.App, "pay:order", note, nil)
+		void := durable.Task(app.App, "void:order", note)
+		return app, durable.Task(app.App, "root:job", func(ctx context.Context, _ any) (any, error) {
+			_, first := durable.Call(ctx, "pay", pay, "a", append(options, durable.Key("k"), durable.UndoWith(void, "void a"))...)
+			_, second := durable.Call(ctx, "pay", pay, "b", append(options, durable.UndoWith(void, "void b"))...)
+			_, mapped := durable.Map(ctx, "map", pay, []string{"c", "c"}, options...)
+			_, waited := durable.Signal[any](ctx, "go")
+			return nil, cmp.Or(first, second, mapped, waited, client.Permanent(errors.New("declined")))
+		})
+	}
+	_, root := declare()
+	run := durabletest.New(t.Context(), root, nil)
+	if _, err := run.Result(); !errors.Is(err, durabletest.ErrWaiting) {
+		t.Fatalf("before the deploy: got %v, want a wait", err)
+	}
+	next, _ := declare(durable.Customer("a"))
+	_, err := run.Deploy(next.App).Signal("go", nil).Result()
+	if got := fmt.Sprint(run.State(), events.entries); got != "rolled_back[a b c c void b void a]" {
+		t.Errorf("got %s, %v; want each payment and undo once", got, err)
 	}
 }
 

@@ -137,6 +137,28 @@ class Scenarios(harness.Case):
     def test_a_deploy_that_adds_the_customer_repeats_nothing(self) -> None:
         self.assertEqual(self.redeploy([None], ["a"]), [[""], [""], ["", ""]])
 
+    def declare_payments(self, customer: str | None) -> quorate.Task[Any, Any]:
+        self.new_app()
+        pay = self.app.effect(f"pay:{self.target}", lambda order: self.note(order))
+        void = self.task("void", lambda t, order: self.note(f"void {order}"))
+
+        def handler(t: Context) -> None:
+            t.call("pay", pay, "a", key=self.target, customer=customer, undo=void)
+            t.call("pay", pay, "b", customer=customer, undo=void)
+            t.map("map", pay, ["c", "c"], customer=customer)
+            t.signal("go")
+            raise quorate.PermanentError("declined")
+
+        return self.task("root", handler)
+
+    def test_a_deploy_that_adds_the_customer_repeats_no_effect_or_undo(self) -> None:
+        self.start(self.declare_payments(None))
+        self.waits_for("go#1")
+        self.declare_payments("a")
+        self.deploy()
+        self.flow.signal("go")
+        self.assertEqual((self.outcome(), self.events), ("rolled_back", ["a", "b", "c", "c", "void b", "void a"]))
+
 
 class InMemory(Scenarios, harness.InMemory):
     def test_the_test_names_the_customer(self) -> None:

@@ -106,6 +106,25 @@ test("a deploy that adds the customer repeats nothing", async () => {
   assert.deepEqual(await redeploy([undefined], ["a"]), [[""], [""], ["", ""], 4]);
 });
 
+test("a deploy that adds the customer repeats no effect or undo", async () => {
+  const events = [];
+  const declare = (customer) => {
+    const app = newApp();
+    const pay = app.effect("pay:order", (order) => events.push(order));
+    const undo = app.task("void:order", (t, order) => events.push(`void ${order}`));
+    return [app, app.task("root:job", async (t) => {
+      await t.call("pay", pay, "a", { key: "k", customer, undo });
+      await t.call("pay", pay, "b", { customer, undo });
+      await t.map("map", pay, ["c", "c"], { customer });
+      await t.signal("go");
+      throw new PermanentError("declined");
+    })];
+  };
+  const run = await runTask(...declare(undefined), null);
+  await run.resume({ app: declare("a")[0], signals: { go: [null] } });
+  assert.deepEqual([run.state, events], ["rolled_back", ["a", "b", "c", "c", "void b", "void a"]]);
+});
+
 test("a filter refuses a missing customer", async () => {
   const app = newApp();
   for (const customer of ["", undefined, null, 81, "x".repeat(129), "\ud800"]) {
