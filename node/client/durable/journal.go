@@ -262,7 +262,8 @@ func (r *run) requestFor(batch []*save) api.StepsRequest {
 func (r *run) acknowledge(in api.StepsRequest) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.saved, r.mu.newVersion = true, false
+	r.mu.saved = r.mu.saved || !r.repeatsSavedTasks(in.Steps)
+	r.mu.newVersion = false
 	r.mu.newCode = ""
 	r.mu.mismatched = r.mu.mismatched[min(len(in.Mismatched), len(r.mu.mismatched)):]
 	r.mu.reached = r.mu.reached[min(len(in.Reached), len(r.mu.reached)):]
@@ -273,6 +274,18 @@ func (r *run) acknowledge(in api.StepsRequest) {
 	for _, name := range in.Withdrawn {
 		r.mu.stale[name] = true
 	}
+}
+
+// repeatsSavedTasks reports whether the requests only repeat saved children and undos. Every run resends those whose
+// fingerprint a deploy has changed, so the test runner would replay forever if they counted as new. Call with the lock held.
+func (r *run) repeatsSavedTasks(requests []api.StepRequest) bool {
+	for i := range requests {
+		_, known := r.mu.steps[requests[i].Name]
+		if !known || requests[i].Task == nil {
+			return false
+		}
+	}
+	return len(requests) > 0
 }
 
 // sendFindings reports uncaught errors, mismatches and the code version before the lease ends, if no save has done so.
