@@ -100,6 +100,8 @@ func runCustomersGuide(t *testing.T, binary string, argv []string) {
 	b.chatFailsAtItsLimit()
 	b.directCallIsRefusedAtItsLimit()
 	b.jobFansOut()
+	must(t, submitOverStream(t, c, api.TaskSpec{Action: "idle", Target: "job", Customer: "streamed"}))
+	equal(t, "the customer's tasks from a stream", len(c.tasks(t, api.TaskFilter{Customer: new("streamed")})), 1)
 	eventually(t, "the charge of the guide's submission", func() bool { return b.plan("cus_81").Limits[0].Remaining == 194 })
 }
 
@@ -212,7 +214,7 @@ func TestReleasedNodeRefusesCustomers(t *testing.T) {
 
 func submitOverStream(t *testing.T, c cluster, spec api.TaskSpec) error {
 	cfg := c.access
-	cfg.Patience = 3 * time.Second // a refusal is retried for this long
+	cfg.Patience = 5 * time.Second // a refusal is retried for this long
 	impatient, err := client.New(cfg)
 	must(t, err)
 	defer impatient.Close()
