@@ -36,6 +36,7 @@ type CallsReport struct {
 	PerSecond           float64 `json:"calls_per_second"`
 	Connections         int     `json:"connections"`
 	Customers           int     `json:"customers,omitempty"`
+	FirstPerSecond      float64 `json:"first_calls_per_second,omitempty"` // while every call is a customer's first
 	NodeCoreMicros      float64 `json:"node_core_us_per_call"`
 	GeneratorCoreMicros float64 `json:"generator_core_us_per_call"`
 	DirectMillis        float64 `json:"direct_p50_ms"`
@@ -107,7 +108,7 @@ func (m *calls) run(ctx context.Context, r *CallsReport) error {
 		return err
 	}
 	m.token = t.Token
-	for _, phase := range []func(context.Context, *CallsReport) error{m.measureStreams, m.measureLatency, m.measureThroughput} {
+	for _, phase := range []func(context.Context, *CallsReport) error{m.measureFirstCalls, m.measureStreams, m.measureLatency, m.measureThroughput} {
 		if err := phase(ctx, r); err != nil {
 			return err
 		}
@@ -184,6 +185,18 @@ func (m *calls) call(ctx context.Context, base string) error {
 	if base == m.through {
 		m.completed.Add(1)
 	}
+	return err
+}
+
+// measureFirstCalls makes one call for each customer, which waits for the grant of a share. The later phases therefore
+// measure active customers.
+func (m *calls) measureFirstCalls(ctx context.Context, r *CallsReport) error {
+	if m.cfg.Customers == 0 {
+		return nil
+	}
+	start := time.Now()
+	err := harness.ForEach(ctx, m.cfg.Connections, m.cfg.Customers, func(ctx context.Context, _ int) error { return m.call(ctx, m.through) })
+	r.FirstPerSecond = float64(m.cfg.Customers) / time.Since(start).Seconds()
 	return err
 }
 
@@ -268,7 +281,7 @@ func (r CallsReport) print(out io.Writer) {
 	fmt.Fprintf(out, "credential proxy on one node; the caller and the service share a process, and the caller uses TLS\n")
 	fmt.Fprintf(out, "  model calls under a money budget, with %d bytes in the request and %d in the response\n", len(mockRequest), len(mockResponse))
 	if r.Customers > 0 {
-		fmt.Fprintf(out, "  the calls name %d customers in turn, and the budget applies to each\n", r.Customers)
+		fmt.Fprintf(out, "  the calls name %d customers in turn, and the budget applies to each; their first calls: %.0f calls/s\n", r.Customers, r.FirstPerSecond)
 	}
 	fmt.Fprintf(out, "  %.0f calls/s over %d connections; node %.0f, caller and service %.0f core-µs each\n", r.PerSecond, r.Connections, r.NodeCoreMicros, r.GeneratorCoreMicros)
 	fmt.Fprintf(out, "  sequential calls, p50: %.2f ms direct, %.2f ms through the node: %.2f ms added\n", r.DirectMillis, r.ThroughMillis, r.AddedMillis)

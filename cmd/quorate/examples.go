@@ -288,7 +288,7 @@ var examples = map[string][]string{
 	"bench skew":         {"quorate bench skew --turns 5"},
 	"bench actions":      {"quorate bench actions --rate 1000"},
 	"bench submits":      {"quorate bench submits --batch 64 --payload 1024"},
-	"bench calls":        {"quorate bench calls --connections 32", "quorate bench calls --mcp"},
+	"bench calls":        {"quorate bench calls --connections 32", "quorate bench calls --customers 10000", "quorate bench calls --mcp"},
 	"bench reservations": {"quorate bench reservations --repositories 10"},
 	"bench suite":        {"quorate bench suite --workloads levels,failover --out results"},
 	"bench compare":      {"quorate bench compare before/results.jsonl after/results.jsonl"},

@@ -45,6 +45,13 @@
 // more than 32,768 tasks, the finished ones that have been idle longest go earlier. A budget with --task stays until
 // you remove it.
 //
+// # Customers
+//
+// A budget for each customer has an account per customer and limit, with the same shares and overdraft bound. A customer's
+// first call on a node waits for one command, which also serves every other waiting call and asks for a spare share.
+// customers.go explains how a node keeps many thousands of shares. A call reserves from its customer's accounts first, so a
+// customer who waits holds nothing of a budget that others share.
+//
 // # Cost rows
 //
 // A call belongs to the day on which it began, and appears about half a second after it ends. A call without tokens or
@@ -88,5 +95,7 @@
 //     "go test -tags e2e ./chaos/e2e/interop -run ModelSDKs -args -quorate $PWD/bin/quorate".
 //   - A budget keeps its overdraft bound, and a killed node's calls are recorded once. Run
 //     "go test -tags integration ./node/internal/egress/budget ./node/internal/egress/clustertest" (test files proxy*).
+//   - Customers keep that bound, and an override wakes only its customer's tasks. Run
+//     "go test -tags integration ./node/internal/egress/budget ./node/internal/egress/clustertest -run Customer".
 //   - The chaos checker reports a planted overdraft. Run "go test ./chaos/internal/workload -run PlantedOverdraft".
 package budget

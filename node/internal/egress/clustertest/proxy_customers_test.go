@@ -31,6 +31,11 @@ func runPlans(t *testing.T, money float64, test func(*testing.T, plans)) {
 	})
 }
 
+// fleetlessToken returns a token whose calls have neither a task nor a fleet, because its agent is not registered.
+func (p plans) fleetlessToken() string {
+	return p.Token(api.NewToken{Name: "script", Roles: []string{api.RoleAgent}, Agents: []string{"script"}})
+}
+
 var errorCode = regexp.MustCompile(`"code":"(\w+)"`)
 
 // ask makes a model call, and returns "ok" or its error code.
@@ -168,9 +173,9 @@ func TestWorkerCannotNameACustomer(t *testing.T) {
 	runPlans(t, 2, func(t *testing.T, p plans) {
 		p.expect("role_missing", p.worker, customerHeader, "a")
 		for _, header := range [][]string{{customerHeader, ""}, {customerHeader, strings.Repeat("x", api.MaxCustomerBytes+1)}} {
-			p.expect("invalid", p.backend, header...)
+			p.expect("bad_parameter", p.backend, header...)
 		}
-		p.expect("ok", p.worker) // it has neither a task nor a fleet
+		p.expect("ok", p.fleetlessToken())
 		plain := p.start(0, "w", "")
 		p.expect("role_missing", taskKeyOf(p.worker, plain), customerHeader, "a")
 		p.expect("ok", taskKeyOf(p.worker, plain))
@@ -196,9 +201,9 @@ func TestDirectCallBelongsToNoTask(t *testing.T) {
 			p.expect(want, p.backend, customerHeader, "b")
 		}
 		p.expect("ok", p.backend)
-		p.set(api.Budget{Name: "all", MonthMoney: 4})
 		p.expectSpent("a", 2)
 		p.expectSpent("b", 2)
+		p.set(api.Budget{Name: "all", MonthMoney: 4})
 		p.expect("budget_spent", p.backend, customerHeader, "c")
 		p.Settle("w", l, api.Settlement{Verdict: api.VerdictFail, Error: "a bug"})
 		if got := p.Task(l.TaskID); got.CauseCode == "budget_spent" {
@@ -253,7 +258,9 @@ func TestBackendReadsOnlyItsOwnFleetsCustomers(t *testing.T) {
 		p.set(api.Budget{Name: "shop", FleetID: "shop", EachCustomer: true, MonthMoney: 4})
 		expectRemaining(9)
 		for _, b := range []api.Budget{{}, {FleetID: "shop", Each: true}, {FleetID: "shop", TaskMoney: 1}} {
-			b.Name, b.EachCustomer, b.Money = "bad", true, 1
+			b.Name = "bad"
+			b.EachCustomer = true
+			b.Money = 1
 			p.ExpectCode("invalid_budget", nodetest.Err(p.Admin.PutBudget(ctx, b)))
 		}
 	})
@@ -268,7 +275,7 @@ func (p plans) expectSpentIn(budget, customer string, want float64) {
 
 func TestDoctorNamesCallsOutsideTheDefaultFleetsBudget(t *testing.T) {
 	runPlans(t, 5, func(t *testing.T, p plans) {
-		const check, caller = "calls outside budget", "w with credential m"
+		const check, caller = "calls outside budget", "script with credential m"
 		p.set(api.Budget{Name: "old", FleetID: api.DefaultFleet, MonthMoney: 1})
 		l := p.start(0, "w", "")
 		p.expect("ok", p.worker)
@@ -277,11 +284,22 @@ func TestDoctorNamesCallsOutsideTheDefaultFleetsBudget(t *testing.T) {
 		if got := p.doctorSays(check); got != "" {
 			t.Errorf("after a task's call, doctor says %q", got)
 		}
-		p.expect("ok", p.worker)
+		script := p.fleetlessToken()
+		p.expect("ok", script)
 		p.Advance(time.Second)
 		p.RestartAll()
 		if got := p.doctorSays(check); !strings.HasSuffix(got, ": "+caller) {
 			t.Errorf("doctor says %q, want %q", got, caller)
+		}
+
+		free, _ := modelCredential(p.Cluster, "free", "")
+		free.ModelAPI = "none"
+		p.ExpectCode("", nodetest.Err(p.Admin.PutCredential(t.Context(), free)))
+		p.set(api.Budget{Name: "old", FleetID: api.DefaultFleet, Credential: "free", Calls: 1})
+		p.Nodes[0].Fetch("GET", "/v1/proxy/free/MARKED", script, "")
+		p.Advance(time.Second)
+		if got, want := p.doctorSays(check), ": script with credential free"; !strings.HasSuffix(got, want) {
+			t.Errorf("after a call without a cost, doctor says %q, want %q", got, want)
 		}
 	})
 }
@@ -308,8 +326,10 @@ func TestToolCallsHaveCustomers(t *testing.T) {
 		if got := m.awaitActions("send", "completed")[0]; got.Customer != "b" || strings.Contains(fmt.Sprint(got.Provenance), l.TaskID) {
 			t.Errorf("the direct tool call has customer %q and provenance %+v, want b and no ancestor", got.Customer, got.Provenance)
 		}
+		_, request := m.post(1, rawCall("pay"), customerHeader, "b")
+		m.approve(taskToApprove.FindStringSubmatch(request)[1])
+		expect("pay", "needs a person's approval", customerHeader, "c")
 		expect("pay", "ran pay", customerHeader, "b")
-		expect("pay", "ran pay", customerHeader, "c")
 		m.Nodes[0].MustComplete("b1", l, "1")
 		m.hold(0, "personal")
 		expect("export", "personal data needs a basis", customerHeader, "b")
@@ -320,7 +340,8 @@ func TestPlainCallsHaveCustomers(t *testing.T) {
 	runPlans(t, 5, func(t *testing.T, p plans) {
 		put := func(name, while string, classes ...string) {
 			x, _ := modelCredential(p.Cluster, name, "")
-			x.While, x.DataClasses = while, classes
+			x.While = while
+			x.DataClasses = classes
 			p.ExpectCode("", nodetest.Err(p.Admin.PutCredential(t.Context(), x)))
 		}
 		put("open", api.WhileRegistered)

@@ -30,8 +30,15 @@ type sharedOverrideRequest struct {
 	Body api.BudgetOverride
 }
 
+func checkCustomerID(id string) error {
+	if e := spec.CheckCustomer("the customer's ID", id); e != nil {
+		return problem.BadParameter.Errorf("%s", e.Detail).WithHint("use an ID of 1 to %d bytes", api.MaxCustomerBytes)
+	}
+	return nil
+}
+
 func (n *Credentials) getCustomer(ctx context.Context, r customerRequest) (api.CustomerBudget, error) {
-	if e := spec.CheckCustomer("customer", r.ID); e != nil {
+	if e := checkCustomerID(r.ID); e != nil {
 		return api.CustomerBudget{}, e
 	}
 	return n.customerBudget(ctx, r.Name, r.ID)
@@ -42,7 +49,7 @@ func (n *Credentials) getShared(ctx context.Context, name string) (api.CustomerB
 }
 
 func (n *Credentials) putOverride(ctx context.Context, r overrideRequest) (api.CustomerBudget, error) {
-	if e := spec.CheckCustomer("customer", r.ID); e != nil {
+	if e := checkCustomerID(r.ID); e != nil {
 		return api.CustomerBudget{}, e
 	}
 	return n.setOverride(ctx, r.Name, r.ID, &r.Body)
@@ -53,7 +60,7 @@ func (n *Credentials) putSharedOverride(ctx context.Context, r sharedOverrideReq
 }
 
 func (n *Credentials) removeOverride(ctx context.Context, r customerRequest) error {
-	if e := spec.CheckCustomer("customer", r.ID); e != nil {
+	if e := checkCustomerID(r.ID); e != nil {
 		return e
 	}
 	return n.changeOverride(ctx, r.Name, r.ID, nil)

@@ -31,10 +31,10 @@ func (n *Proxy) readCustomer(ctx context.Context, c *call) error {
 		return nil
 	}
 	if len(names) > 1 {
-		return problem.Invalid("the call has several " + customerHeader + " headers").WithHint("send one")
+		return problem.BadParameter.Errorf("the call has several %s headers", customerHeader).WithHint("send one")
 	}
 	if e := spec.CheckCustomer(customerHeader, names[0]); e != nil {
-		return e
+		return problem.BadParameter.Errorf("%s", e.Detail).WithHint("send a customer's ID of 1 to %d bytes, or omit the header", api.MaxCustomerBytes)
 	}
 	c.namedCustomer = names[0]
 	if n.FormatOf(spec.ControlShard) >= ledger.Format9 {
