@@ -228,7 +228,9 @@ func (c *Control) correctAccounts(b *Budget, m Meter, rows []correctedRow) {
 			continue
 		}
 		if b.Extension.EachCustomer {
-			c.correctCustomerAccount(CustomerAccount(b.Name, m, old.Customer), &old, &Call{Nano: rows[i].next.Nano})
+			if !rows[i].omitsCustomer() { // otherwise the shared account would get the customers' difference
+				c.correctCustomerAccount(CustomerAccount(b.Name, m, old.Customer), &old, &Call{Nano: rows[i].next.Nano})
+			}
 			continue
 		}
 		if !b.Each && !m.PerTask() && b.Extension.Task.IsZero() {

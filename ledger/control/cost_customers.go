@@ -50,9 +50,12 @@ func (x *costIndex) readCustomers(r *wire.Reader) {
 	}
 }
 
-// inCustomerTier reports whether a row sums calls without naming their customers, which the customer tier still does.
+// omitsCustomer reports whether a row sums calls that have customers, but does not name them.
+func (k *CostRow) omitsCustomer() bool { return k.hasCustomer && k.Customer == "" }
+
+// inCustomerTier reports whether a row omits customers that the customer tier still has.
 func (x *costIndex) inCustomerTier(row *CostRow) bool {
-	return row.hasCustomer && row.Customer == "" && row.Day >= x.since[tierCustomers]
+	return row.omitsCustomer() && row.Day >= x.since[tierCustomers]
 }
 
 // CostCustomersSince returns the first day from which costs are stored by customer, or 0 if none have expired.
@@ -115,7 +118,8 @@ func (p *costPage) inCustomerOrder(day uint32, k *CostKey) bool {
 
 // replaceCustomerRows stores corrected customer rows of a day whose task rows have expired. Nothing says any longer
 // which agent called for which customer, so it divides each new total among that total's agent rows. That happens in
-// the same command, so an interrupted correction leaves no tier behind. It returns the agent rows, or else rows.
+// the same command, so an interrupted correction leaves no tier behind; the command therefore also reads one row for
+// each agent that called the model on that day. It returns the agent rows, or else rows.
 func (c *Control) replaceCustomerRows(view *CostView, x *CostCorrect, rows []correctedRow) (byAgent []correctedRow) {
 	var totals []CostRow
 	for i := range rows {

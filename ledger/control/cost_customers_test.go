@@ -233,3 +233,40 @@ func TestCorrectionsReachCustomers(t *testing.T) {
 		})
 	}
 }
+
+func TestCorrectionReachesCustomersAccounts(t *testing.T) {
+	for name, c := range map[string]struct {
+		maxRows, maxCustomerRows uint64
+		want                     uint64 // in the account of customer x
+	}{
+		"task rows":             {MaxCostRows, MaxCustomerCostRows, 20},
+		"expired task rows":     {2, MaxCustomerCostRows, 20},
+		"expired agent rows":    {1, MaxCustomerCostRows, 20},
+		"expired customer rows": {MaxCostRows, 1, 100},
+	} {
+		f := newCostFixture(t, shard.Format9)
+		f.costs.maxRows = c.maxRows
+		f.costs.maxCustomerRows = c.maxCustomerRows
+		b := Budget{Name: "plans", Fleet: "f", Extension: BudgetExtension{EachCustomer: true}}
+		b.SetLimit(MeterNano, 1000)
+		f.want(shard.OK, &BudgetPutExtended{b})
+		batch := &Spending{Node: 1, Number: 1}
+		for _, customer := range []string{"", "x", "y"} {
+			batch.Calls = append(batch.Calls, Call{Millis: f.at.TimeMillis, Fleet: "f", Credential: "k", Model: "m", Agent: "a", Customer: customer, Nano: 100})
+			batch.Updates = append(batch.Updates, ShareUpdate{AccountID: CustomerAccount("plans", MeterNano, customer), Window: firstCostDay, Spent: 100})
+		}
+		f.want(shard.OK, batch)
+		parts, err := f.Costs().PlanCorrection(60, CostCorrect{Day: firstCostDay, Credential: "k", Model: "m", Basis: CorrectToTotal})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, part := range parts {
+			f.want(shard.OK, &part.Command)
+		}
+		for customer, want := range map[string]uint64{"": 20, "x": c.want} {
+			if got := f.Account(CustomerAccount("plans", MeterNano, customer), firstCostDay, f.now).Spent; got != want {
+				t.Errorf("%s: customer %q has spent %d, want %d", name, customer, got, want)
+			}
+		}
+	}
+}

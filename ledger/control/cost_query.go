@@ -118,8 +118,7 @@ func (q *CostQuery) lacksDetail(tier costTier, row *CostRow) bool {
 	if tier == tierCustomers {
 		return q.tier() > tierTotals
 	}
-	unnamed := row.hasCustomer && row.Customer == ""
-	return tier < q.tier() || unnamed && q.By&CostByCustomer != 0
+	return tier < q.tier() || row.omitsCustomer() && q.By&CostByCustomer != 0
 }
 
 func (q *CostQuery) matches(k *CostKey, ancestors []byte) bool {
