@@ -88,7 +88,10 @@ func setScene(t *testing.T, cl *client.Client) *scene {
 	s.agent("builder-02", "build:docs")
 	s.agent("tester-01", "test:checkout")
 	s.agent("migrator-01", "migrate:orders")
-	s.ask("build:web", "Build commit 4f2a19", `{"commit":"4f2a19"}`, func(t *api.TaskSpec) { t.SessionID = "release-42" })
+	s.ask("build:web", "Build commit 4f2a19", `{"commit":"4f2a19"}`, func(t *api.TaskSpec) {
+		t.SessionID = "release-42"
+		t.Customer = "cus_81"
+	})
 	s.begin("builder-01")
 	s.ask("build:docs", "", `{}`, nil)
 	s.end("builder-02", "complete", "")
@@ -167,7 +170,7 @@ func (b *browser) walk(at string, paths []string) {
 // pages returns the console pages to check. Unless screenshots are requested, it returns only those
 // with the most content, to save time.
 func (s *scene) pages() []string {
-	list := []string{"/ui/", "/ui/tasks?session=release-42&state=all", "/ui/bulk?do=cancel", "/ui/agents/builder-01", "/ui/reservations", "/ui/cluster",
+	list := []string{"/ui/", "/ui/tasks?session=release-42&customer=cus_81&state=all", "/ui/bulk?do=cancel", "/ui/agents/builder-01", "/ui/reservations", "/ui/cluster",
 		"/ui/tasks/" + s.tasks["migrate:orders"], "/ui/tasks/" + s.tasks["deploy:payments"]}
 	if *shots != "" {
 		list = append(list, "/ui/tasks", "/ui/tasks?state=all", "/ui/agents", "/ui/nothing", "/ui/tasks/"+s.tasks["build:web"], "/ui/tasks/"+s.tasks["test:checkout"])
