@@ -139,7 +139,7 @@ func (f *costRequest) query(today uint32) (q control.CostQuery, err error) {
 	}
 	if f.Customer != nil {
 		if e := spec.CheckCustomer("customer", *f.Customer); e != nil {
-			return q, e
+			return q, problem.BadParameter.Errorf("%s", e.Detail).WithHint("pass one customer's ID, or omit the filter to select all calls")
 		}
 		q.Customer = *f.Customer
 	}

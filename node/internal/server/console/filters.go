@@ -37,7 +37,7 @@ func taskFilter(q url.Values) (api.TaskFilter, error) {
 	if q.Has("customer") { // the page's links and forms would drop an empty one, and select every task
 		f.Customer = new(q.Get("customer"))
 		if e := spec.CheckCustomer("customer", *f.Customer); e != nil {
-			return f, e
+			return f, problem.BadParameter.Errorf("%s", e.Detail).WithHint("type customer:ID into the filter field")
 		}
 	}
 	for name, bound := range timeBounds(&f) {
