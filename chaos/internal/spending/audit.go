@@ -42,11 +42,15 @@ func (r *round) auditFinally() {
 func (r *round) audit(last bool) bool {
 	l := r.load
 	var costs api.CostList
+	var byCustomer customerCosts
 	var budgets api.BudgetList
 	node := l.AnyDirect()
 	err := caller.CallNode(r.ctx, node, http.MethodGet, "/v1/budgets", nil, &budgets)
 	if err == nil { // the costs come second, so that they have every call that the budget was charged for
 		err = caller.CallNode(r.ctx, node, http.MethodGet, "/v1/costs?by=task&credential="+r.budget.Name, nil, &costs)
+	}
+	if err == nil && r.customers != nil {
+		byCustomer, err = r.readCustomerCosts(node)
 	}
 	if err != nil {
 		if last {
@@ -56,7 +60,7 @@ func (r *round) audit(last bool) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	findings := r.compareCosts(costs)
+	findings := append(r.compareCosts(costs), r.compareCustomers(byCustomer)...)
 	for _, b := range budgets.Budgets {
 		if b.Name == r.budget.Name && !r.lossy {
 			findings = append(findings, r.compareSpending(b, costs)...)
@@ -81,7 +85,8 @@ func (r *round) compareCosts(costs api.CostList) (findings []finding) {
 			row = costs.Costs[i]
 		}
 		attributed += row.Calls
-		findings = append(findings, compareCost(task, row, billOf(r.calls, task), r.lossy)...)
+		own := slices.DeleteFunc(slices.Clone(r.calls), func(c *call) bool { return c.task != task })
+		findings = append(findings, compareCost(task, row, billOf(own), r.lossy)...)
 	}
 	return append(findings, finding{ruleCost, attributed == costs.Total.Calls, true, fmt.Sprintf("only %d of %d calls are charged to its tasks", attributed, costs.Total.Calls)})
 }

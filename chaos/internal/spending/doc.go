@@ -1,9 +1,11 @@
 // Package spending is a workload of tasks that call a mock model provider through the proxy until a budget refuses.
 //
-// Each round has a credential and a budget of its own: per month or per task, and sometimes with a limit on concurrent
-// calls. Its tasks need more than the budget allows. Once they have met the refusal, the round raises the limit, retries
+// Each round has a credential and a budget of its own: per month, per task or per customer, and sometimes with a limit on
+// concurrent calls. Its tasks need more than the budget allows. Once they have met the refusal, the round raises the limit, retries
 // the tasks that have failed, and waits until all have completed. The provider keeps its own bill. It sometimes omits
 // the usage, is unavailable, or outlasts its caller's timeout.
+//
+// In some rounds, each task has a root, which may name a customer. The task names none, and must inherit the root's.
 //
 // Some tasks are effects. A node rewrites a holder's report after a budget's refusal, a provider's outage, an
 // interrupted call, and for an unreadable task. The effects meet each of these before or after they act, and then report
@@ -19,6 +21,8 @@
 //     the provider billed, or is marked as an estimate.
 //   - spent: A budget's spending is the sum of its calls' costs. No share stays unaccounted, or reserved without calls.
 //   - overdraft: The bill exceeds the limit by at most one call per node, and the calls whose usage did not arrive.
+//   - customer: Each call is charged to its root's customer, and the customers' costs add up to the total.
+//   - customer-overdraft: The overdraft rule holds for each customer's account, and for the shared one.
 //   - refusal: A budget refuses a call as spent only if the calls that it may have admitted can have reached the limit.
 //   - open: The provider never serves more calls at once than the budget allows.
 //   - deferral: A failure after a refusal defers an ordinary task without using an attempt. Under a limit per task,

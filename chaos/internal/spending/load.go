@@ -22,6 +22,9 @@ const (
 	ruleDeferral  = "deferral"
 	ruleDoubt     = "doubt"
 	ruleResume    = "resume"
+
+	ruleCustomer          = "customer"
+	ruleCustomerOverdraft = "customer-overdraft"
 )
 
 const (
@@ -67,7 +70,8 @@ type Load struct {
 // Start starts the workload. Call Close to stop it.
 func Start(ctx context.Context, cfg Config) *Load {
 	l := &Load{Caller: caller.New(cfg.Seed, cfg.URLs, cfg.Transport), report: cfg.Report, hasten: make(chan struct{}), bought: map[string]bool{}}
-	l.checks = tally.New("spending", ruleCost, ruleSpent, ruleOverdraft, ruleRefusal, ruleOpen, ruleDeferral, ruleDoubt, ruleResume)
+	l.checks = tally.New("spending", ruleCost, ruleSpent, ruleOverdraft, ruleRefusal, ruleOpen, ruleDeferral, ruleDoubt, ruleResume,
+		ruleCustomer, ruleCustomerOverdraft)
 	l.origin = cfg.Serve(l)
 	l.ctx, l.stop = context.WithCancel(ctx)
 	l.hostile, l.endHostile = context.WithCancel(l.ctx)

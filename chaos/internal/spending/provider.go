@@ -30,6 +30,7 @@ const (
 // call is one request to the proxy. The provider and the caller each fill in what they observe, under Load.mu.
 type call struct {
 	task      string
+	account   string // see round.accountOf
 	tokens    int
 	behaviour behaviour
 
@@ -86,12 +87,9 @@ type bill struct {
 	unmetered  int // tokens of the billed calls whose usage has not reached their caller
 }
 
-// billOf sums the calls of one task, or all calls if task is empty.
-func billOf(calls []*call, task string) (b bill) {
+// billOf sums calls.
+func billOf(calls []*call) (b bill) {
 	for _, c := range calls {
-		if task != "" && c.task != task {
-			continue
-		}
 		if !c.refused {
 			b.admissible++
 		}

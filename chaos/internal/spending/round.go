@@ -41,7 +41,10 @@ type round struct {
 	raise   chan struct{}      // closed once the limit was raised
 	putErr  error              // the last one; it belongs to run
 
+	customers map[string]string // of the tasks' roots, by the tasks' keys; nil if they have no roots
+
 	tasks    []string
+	keys     map[string]string // of tasks, by their IDs
 	calls    []*call
 	raising  bool
 	lossy    bool // calls may be missing from its costs
@@ -55,7 +58,8 @@ type round struct {
 // newRound needs the lock.
 func (l *Load) newRound(index int) *round {
 	name := fmt.Sprint("round-", index)
-	r := &round{load: l, index: index, budget: api.Budget{Name: name, Credential: name}, raise: make(chan struct{}), lossy: l.keepsLosing}
+	r := &round{load: l, index: index, budget: api.Budget{Name: name, Credential: name}, raise: make(chan struct{}), lossy: l.keepsLosing,
+		keys: map[string]string{}}
 	r.ctx, r.stop = context.WithCancel(l.ctx)
 	r.spent, r.isSpent = context.WithCancel(r.ctx)
 	first := l.Draw(len(l.Direct))
@@ -72,17 +76,32 @@ func (l *Load) newRound(index int) *round {
 	if l.OneIn(3) {
 		r.budget.Open = 2
 	}
+	if !l.OneIn(3) {
+		r.addCustomers()
+	}
 	return r
 }
 
 func (r *round) perTask() bool { return r.budget.TaskMoney > 0 }
 
-// accountOf returns the argument of billOf for the account that a task's calls count against.
-func (r *round) accountOf(task string) string {
-	if r.perTask() {
-		return task
+// accountOf names the account that a task's calls count against.
+func (r *round) accountOf(task *api.Lease) string {
+	switch {
+	case r.perTask():
+		return task.TaskID
+	case r.budget.EachCustomer:
+		return r.customers[task.IdempotencyKey]
 	}
 	return ""
+}
+
+// callsByAccount needs the lock.
+func (r *round) callsByAccount() map[string][]*call {
+	calls := map[string][]*call{}
+	for _, c := range r.calls {
+		calls[c.account] = append(calls[c.account], c)
+	}
+	return calls
 }
 
 func (r *round) run() {
@@ -91,27 +110,38 @@ func (r *round) run() {
 		Allow: []string{"POST /**"}, While: api.WhileLease, Prices: []string{price}}
 	r.put("/v1/budgets/", r.budget)
 	r.put("/v1/credentials/", credential)
-	var customers sync.WaitGroup
+	var buyers sync.WaitGroup
 	for i := range ordinaryTasks + effectTasks {
-		customers.Go(func() { r.buy(r.spec(i)) })
+		buyers.Go(func() { r.buy(r.spec(i)) })
 	}
 	caller.Sleep(r.spent, maxSpendTime)
 	caller.Sleep(r.ctx, minSpentTime+l.UpTo(minSpentTime))
 	r.raiseLimit()
-	customers.Wait()
+	buyers.Wait()
 	if r.ctx.Err() != nil {
 		return
 	}
 	l.mu.Lock()
 	r.ended = time.Now()
 	if r.budget.Open > 0 {
-		most := mostAtOnce(r.calls)
+		most := r.mostAtOnce()
 		l.require(ruleOpen, most <= int(r.budget.Open), r, "the provider served %d calls at once, want at most %d", most, r.budget.Open)
 	}
 	l.mu.Unlock()
 	if caller.Sleep(r.ctx, auditInterval) {
 		r.audit(false)
 	}
+}
+
+// mostAtOnce returns the most concurrent calls under one limit. It needs the lock.
+func (r *round) mostAtOnce() (most int) {
+	if !r.budget.EachCustomer {
+		return mostAtOnce(r.calls)
+	}
+	for _, calls := range r.callsByAccount() {
+		most = max(most, mostAtOnce(calls))
+	}
+	return most
 }
 
 // put stores the round's budget or credential. A duplicate could undo the raise.
@@ -139,9 +169,10 @@ func (r *round) spec(i int) api.TaskSpec {
 // buy submits a task and returns once it has completed. Only a limit per task is a reason to retry it.
 func (r *round) buy(spec api.TaskSpec) {
 	l := r.load
-	id := l.Submit(r.ctx, spec)
+	id := l.Submit(r.ctx, r.belowRoot(spec))
 	l.mu.Lock()
 	r.tasks = append(r.tasks, id)
+	r.keys[id] = spec.IdempotencyKey
 	l.mu.Unlock()
 	for task := l.AwaitEnd(r.ctx, id); task != nil; task = l.AwaitEnd(r.ctx, id) {
 		if task.State == "completed" {
@@ -168,10 +199,15 @@ func (r *round) raiseLimit() {
 	l := r.load
 	l.mu.Lock()
 	r.raising = true
-	for _, task := range r.tasks {
-		if b := billOf(r.calls, r.accountOf(task)); !r.lossy && b.calls > 0 {
+	rule := ruleOverdraft
+	if r.budget.EachCustomer {
+		rule = ruleCustomerOverdraft
+	}
+	for account, calls := range r.callsByAccount() {
+		if b := billOf(calls); !r.lossy && b.calls > 0 {
 			bound := r.limit + len(r.nodes)*callTokens + b.unmetered
-			l.require(ruleOverdraft, b.tokens < bound, r, "%d tokens were billed through %d nodes, want below %d for a limit of %d", b.tokens, len(r.nodes), bound, r.limit)
+			l.require(rule, b.tokens < bound, r, "%d tokens were billed to the account %q through %d nodes, want below %d for a limit of %d",
+				b.tokens, account, len(r.nodes), bound, r.limit)
 		}
 	}
 	l.mu.Unlock()

@@ -16,8 +16,9 @@ import (
 
 const (
 	agent        = "spender"
-	askAction    = "ask" // an ordinary task
-	buyAction    = "buy" // an effect
+	askAction    = "ask"  // an ordinary task
+	buyAction    = "buy"  // an effect
+	planAction   = "plan" // a root, which makes no calls
 	verifyAction = "inspect"
 	target       = "tokens"
 
@@ -32,7 +33,7 @@ const (
 // poll leases tasks until ctx ends, and performs each in a goroutine of its own.
 func (l *Load) poll(ctx context.Context) {
 	manifest := api.Manifest{AgentID: agent}
-	for _, action := range []string{askAction, buyAction, verifyAction} {
+	for _, action := range []string{askAction, buyAction, planAction, verifyAction} {
 		manifest.Capabilities = append(manifest.Capabilities, api.Capability{Action: action, Target: target})
 	}
 	for ctx.Err() == nil {
@@ -50,6 +51,10 @@ func (l *Load) poll(ctx context.Context) {
 func (l *Load) perform(ctx context.Context, task api.Lease, sent time.Time) {
 	if task.Action == verifyAction {
 		l.verify(ctx, task)
+		return
+	}
+	if task.Action == planAction {
+		l.Settle(ctx, agent, api.Settlement{TaskID: task.TaskID, Epoch: task.Epoch, Verdict: api.VerdictComplete})
 		return
 	}
 	var index int
@@ -191,7 +196,7 @@ func (n naming) RoundTrip(r *http.Request) (*http.Response, error) {
 func (h *holder) callOnce(node wire.Client, b behaviour) response {
 	l := h.load
 	r := h.round
-	c := &call{task: h.task.TaskID, tokens: callTokens - l.Draw(callTokens/2), behaviour: b}
+	c := &call{task: h.task.TaskID, account: r.accountOf(&h.task), tokens: callTokens - l.Draw(callTokens/2), behaviour: b}
 	l.mu.Lock()
 	body := json.RawMessage(fmt.Appendf(nil, `{"model":"mock","max_tokens":%d,"messages":[{"role":"user","content":"%d"}]}`, callTokens, len(l.calls)))
 	l.calls = append(l.calls, c)
@@ -216,7 +221,7 @@ func (h *holder) callOnce(node wire.Client, b behaviour) response {
 	}
 	r.isSpent()
 	if !r.lossy {
-		admitted := billOf(r.calls, r.accountOf(c.task)).admissible
+		admitted := billOf(r.callsByAccount()[c.account]).admissible
 		l.require(ruleRefusal, admitted*callTokens >= r.limit, r, "it refused a call after at most %d others", admitted)
 	}
 	return spent
