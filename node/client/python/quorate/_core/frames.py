@@ -2,7 +2,7 @@
 
 import concurrent.futures
 import contextvars
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
@@ -82,6 +82,13 @@ class Frame:
         self.has_unwound = False  # its function has ended, and it waits for the end of the attempt
         # One for each enclosing try that has a timeout.
         self.expiries: tuple[concurrent.futures.Future[Any], ...] = parent.expiries if parent else ()
+
+    def outward(self) -> Iterator["Frame"]:
+        """Yields the frame and those around it."""
+        frame: Frame | None = self
+        while frame:
+            yield frame
+            frame = frame.parent
 
     def has_expired(self) -> bool:
         return bool(self.expiries) and any(expiry.done() for expiry in self.expiries)

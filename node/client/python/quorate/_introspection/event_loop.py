@@ -10,14 +10,12 @@ from typing import TYPE_CHECKING, Any
 
 from .._core.caller import current
 from .._core.config import log
-from .._core.frames import Frame, enclosing
 
 if TYPE_CHECKING:
     from .._tasks.attempt import Attempt
 
 # The timer callbacks of asyncio.timeout, and of asyncio.wait. wait_for uses the second in Python 3.11, later the first.
 _CALLBACKS = ("Timeout._on_timeout", "_release_waiter")
-_ANYIO_CALLBACK = "CancelScope._timeout"
 _LOOP_MEMBERS = ("_scheduled", "_ready")
 
 
@@ -41,15 +39,6 @@ def may_be_busy(loop: asyncio.AbstractEventLoop) -> bool:
 def has_pending_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop) -> bool:
     """Must be called on the loop."""
     return bool(_timers(attempt, loop))
-
-
-def frames_with_timeout(loop: asyncio.AbstractEventLoop) -> set[Frame | None]:
-    """Returns the operations whose functions have a pending timeout. Must be called on the loop."""
-    return {
-        timer._context.get(enclosing)
-        for timer in getattr(loop, "_scheduled", ())
-        if getattr(timer._callback, "__qualname__", "") in (*_CALLBACKS, _ANYIO_CALLBACK)
-    }
 
 
 def expire_own_timeout(attempt: "Attempt", loop: asyncio.AbstractEventLoop, task: asyncio.Task[Any]) -> None:

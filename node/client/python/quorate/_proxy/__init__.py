@@ -7,6 +7,7 @@ Files:
     mcp_calls        connects each request of a shared MCP session to its caller
     tool_waits       ends the attempt while a tool call waits for an approval or a limit, and warns if it cannot wait
     tool_resends     repeats a call in place until a limit admits it
+    wait_checks      asks the proxy whether the wait of a refused call is over
 
 It may import _core, _introspection, _transport and _tasks.
 """

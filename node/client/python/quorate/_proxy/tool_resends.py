@@ -15,6 +15,7 @@ from .._tasks.attempt import Attempt
 from .._transport.http import Response
 from .calls import Caller, Exchange, attempt_of
 from .tool_waits import RESEND_SECONDS, WAIT_HEADER, warn_about_refusal
+from .wait_checks import CHECK_HEADER, WaitCheck
 
 TOOL_RAN_HEADER = "quorate-tool-ran"
 
@@ -25,9 +26,21 @@ class _Calls:
     has_unsaved: bool = False  # a tool has run, or a model has answered
     tool_ran: bool = False
     model_waits: dict[object, int] = field(default_factory=dict)  # the try of each call that waits only to keep a model's answer
+    refusals: dict[object, WaitCheck | None] = field(default_factory=dict)  # by call; None if it has no check
 
 
 _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDictionary()
+
+
+def has_unsaved_calls(frame: Frame) -> bool:
+    calls = _calls.get(frame)
+    return calls is not None and (calls.has_unsaved or calls.in_flight > 0)
+
+
+def wait_checks(frame: Frame) -> list[WaitCheck]:
+    """Returns the checks of the frame's refused calls, or nothing unless each of them has a check."""
+    refusals = list(_calls.get(frame, _Calls()).refusals.values())
+    return [check for check in refusals if check] if all(refusals) else []
 
 
 async def send_until_admitted(
@@ -56,6 +69,11 @@ async def send_counted(
         calls.in_flight -= 1
     attempt.limit_waits.pop(call, None)
     calls.model_waits.pop(call, None)
+    calls.refusals.pop(call, None)
+    if CHECK_HEADER in response.headers:
+        calls.refusals[call] = WaitCheck(path, headers, body)
+    elif response.headers.get(WAIT_HEADER) in ("approval", "limit"):
+        calls.refusals[call] = None
     calls.tool_ran |= TOOL_RAN_HEADER in response.headers
     if not calls.has_unsaved:
         calls.has_unsaved = calls.tool_ran or (response.status < 300 and not _is_mcp(body))

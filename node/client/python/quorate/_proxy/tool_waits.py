@@ -148,6 +148,7 @@ class ToolWaiter:
     def _end_attempt(self, attempt: Attempt, sender: Sender, ending: ReleaseError) -> list[concurrent.futures.Future[Any]]:
         """Returns futures, the first of which ends the call."""
         frame = _frame_of(sender)
+        attempt.has_stuck_call |= not sender.has_known_step
         attempt.open_steps()._store.interrupt(frame, ending)
         self._drop_held(is_abandoned=False)
         if sender.is_in_client_task or not sender.has_known_step:  # the error could reach a step that goes on

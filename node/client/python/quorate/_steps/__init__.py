@@ -12,6 +12,7 @@ Files:
     order         delivers concurrent outcomes in their saved order
     tries         runs a step's function, with its timeout, its retries and the growth of their delay
     unwinding     ends the function of a step that must wait, so that it releases its locks
+    reruns        runs such a step again when its wait is over
     backoffs      saves and carries out the waits between tries, including Retry-After and outage_wait
     uncaught      finds the failed steps behind a handler's error
     ending        closes an attempt's steps, and reports which errors were uncaught

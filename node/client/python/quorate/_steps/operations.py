@@ -14,6 +14,7 @@ from .._introspection import lineage as _lineage
 from .._tasks.attempt import TRY_TIMED_OUT, Attempt
 from .history import DiffersError, Json, Names, scope_of
 from .identity import Identity
+from .reruns import Reruns
 from .runners import AsyncRunner, BlockingRunner
 from .signal_waits import SignalWaits
 from .store import IDLE_SECONDS, Future, StepStore
@@ -231,8 +232,21 @@ class Operations:
                     self._returned.set_result(None)
                     self._returned = None
 
-    def may_unwind(self, frame: Frame) -> Unwinding:
-        return Unwinding(frame, self._store, self._runner)
+    def may_unwind(self, frame: Frame, may_rerun: bool = False) -> Unwinding:
+        reruns = Reruns(self._attempt, self._store, self.functions) if may_rerun else None
+        return Unwinding(frame, self._store, self._runner, reruns)
+
+    @contextmanager
+    def in_place_of_unwound(self, rerun: Frame) -> Iterator[None]:
+        """Leaves the unwound frame first, in which every operation raises."""
+        token = enclosing.set(rerun.parent)
+        try:
+            with self.inside(rerun):
+                self.reorder(rerun if rerun.point or not rerun.parent else rerun.parent)  # an item takes the turn of its map
+                yield
+        finally:
+            with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in another context
+                enclosing.reset(token)
 
     def unreturned(self) -> list[Future]:
         """Returns futures that are done when no step's function runs."""

@@ -14,7 +14,7 @@ from typing import Any
 from .._core import codec as _codec
 from .._core.frames import Branch, Frame, HeldCall, enclosing, expiries, promise
 from .._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
-from .._introspection.event_loop import expire_own_timeout, frames_with_timeout, has_pending_timeout
+from .._introspection.event_loop import expire_own_timeout, has_pending_timeout
 from .._introspection.lineage import clock
 from .._tasks.attempt import STOPPED, SUSPENDED, THROTTLED_SECONDS, YIELDED, Attempt, running_loop
 from .._transport.cluster import LONG_POLL_SECONDS, Node
@@ -79,7 +79,8 @@ class StepStore:
         self._busy: set[object] = set()  # operations and branches that do not wait, and unfinished background work
         self._parked: dict[Frame, tuple[Future, asyncio.Task[Any] | None]] = {}
         self._deferred: set[Frame] = set()  # those that wait for the attempt's end, and the operations around them
-        self._self_ending: set[Frame] = set()  # deferred, but a timeout of its own will resume its function
+        self.deferrals: list[tuple[Frame | None, ReleaseError]] = []
+        self.resumed: Future | None = None  # exists while deferrals end the attempt, and is done if reruns cancel them all
         self._held: list[HeldCall] = []
         self._unwind_timer: Future | None = None  # starts with the first step that must wait
         self._may_unwind = False
@@ -139,12 +140,13 @@ class StepStore:
 
     def defer(self, frame: Frame | None, release: ReleaseError) -> None:
         """Releases the task as soon as all other running functions are saved. The operation must not continue."""
-        timed = frames_with_timeout(asyncio.get_running_loop()) if running_loop() else set()
         with self.lock:
-            self._attempt.ending = self._attempt.ending or release
+            if not self._attempt.ending:
+                self._attempt.ending = release
+                self.resumed = promise()
+            self.deferrals.append((frame, release))
             self._block(frame, 1)
             while frame:
-                (self._self_ending.add if frame in timed else self._self_ending.discard)(frame)
                 self._deferred.add(frame)
                 self.order.leave(frame, self._attempt.handler_loop)
                 frame = frame.parent
@@ -164,23 +166,24 @@ class StepStore:
                 frame.unwinding = frame.unwinding or promise()
             self.defer(frame, release)
 
-    def function_ended(self, frame: Frame) -> None:
-        """Lets the functions around a step's unwind."""
-        with self.lock:
-            ended = {each for each in self._self_ending if each.name == frame.name}  # a try with a timeout has its own frame
-            if ended:
-                self._self_ending -= ended
-                self._changed()
-
-    def _around_self_ending(self) -> set[Frame]:
-        """Returns the operations that must wait for a timeout, which a cancellation would lose."""
-        spared: set[Frame] = set()
-        for timed in self._self_ending:
-            frame: Frame | None = timed
-            while frame:
-                spared.add(frame)
-                frame = frame.parent
-        return spared
+    def resume(self, unwound: Frame, rerun: Frame) -> None:
+        """Cancels the deferrals within a step that runs again in a new frame. The caller holds the lock."""
+        others = [(frame, release) for frame, release in self.deferrals if not frame or unwound not in frame.outward()]
+        self._block(unwound.parent, len(others) - len(self.deferrals))
+        self.deferrals = others
+        still_deferred = {outer for frame, _ in others if frame for outer in frame.outward()}
+        self._deferred &= still_deferred
+        for outer in set(rerun.outward()) - still_deferred:
+            outer.interrupted = False
+        self._attempt.has_rerun = True
+        self._attempt.ending = others[0][1] if others else None
+        self.begin(rerun)
+        if not others and (resumed := self.resumed):
+            if self._unwind_timer:
+                self._unwind_timer.cancel()
+            self.resumed = self._unwind_timer = None
+            self._may_unwind = False
+            resumed.set_result(None)
 
     def around_busy(self) -> set[Frame]:
         """Returns the operations that enclose a busy one."""
@@ -198,7 +201,7 @@ class StepStore:
         if not self._may_unwind:
             self._unwind_timer = self._unwind_timer or self.background(self._await_unwind_grace())
             return
-        for frame in self._deferred - self.around_busy() - self._around_self_ending():
+        for frame in self._deferred - self.around_busy():
             self._deferred.discard(frame)
             if frame.unwinding and not frame.unwinding.done():
                 frame.interrupted = True

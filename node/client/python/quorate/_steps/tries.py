@@ -41,6 +41,7 @@ from .history import Json
 from .middleware import around_step
 from .operations import Operations
 from .plain_values import explain_missing_attribute
+from .reruns import WaitIsOver
 from .runners import AsyncRunner, BlockingRunner
 from .store import Future, StepStore
 from .uncaught import Uncaught, abandoned_wait
@@ -80,7 +81,22 @@ class Tries:
         self, frame: Frame, work: Callable[[], Any], blocks: bool, save: Callable[[Any, float], Future], policy: Policy
     ) -> None:
         """Tries a step's function until its value or its error is saved."""
+        rerun = await self._perform(frame, work, blocks, save, policy)
+        while current := rerun:
+            with self._operations.in_place_of_unwound(current):
+                rerun = await self._perform(current, work, blocks, save, policy)
+                frame.tries = current.tries
+                with self._store.lock:
+                    turn = None if rerun else self._store.order.request(current)
+                if turn:
+                    await self._operations.join(turn)
+
+    async def _perform(
+        self, frame: Frame, work: Callable[[], Any], blocks: bool, save: Callable[[Any, float], Future], policy: Policy
+    ) -> Frame | None:
+        """Returns a new frame if the function was unwound, and must run again."""
         operations = self._operations
+        is_rerun = frame.tries > 0
         began = time.monotonic()
         if policy.sets_outage_wait:
             frame.outage_wait = policy.outage_wait
@@ -100,21 +116,24 @@ class Tries:
             await self._backoffs(frame, policy).resume(frame, earlier)
         await operations.await_records()
         self._attempt.confirm_after_suspend()
-        await self._await_held_calls(frame)
+        if not is_rerun:
+            await self._await_held_calls(frame)
         operations.check()
-        if self._must_yield(frame):
-            await operations.defer(ReleaseError("the worker has stopped between two steps"))
+        while not is_rerun and self._must_yield(frame):
+            await self._yield(frame)
         for tries in itertools.count(earlier + 1):
             frame.tries = tries
             try_began = time.monotonic()
             try:
-                async with operations.may_unwind(frame):
+                async with operations.may_unwind(frame, may_rerun=policy.repeatable):
                     with operations.running(frame), around_step(self._attempt, frame.name, frame.kind or "value", tries):
                         if policy.timeout is None:
                             saved = await self._runner.call(work, blocks, accept)
                         else:
                             saved = await self._call_within(policy.timeout, frame, work, blocks, accept)
                 break
+            except WaitIsOver as over:
+                return over.rerun
             except Exception as error:
                 if any(isinstance(cause, TimeoutError) for cause in causes(error)):  # another try would queue its job again
                     self._store.abandon_held()
@@ -129,7 +148,7 @@ class Tries:
                 wait = self._plan_wait(frame, outage, policy, time.monotonic() - try_began, has_retries) if outage else None
                 if not (wait or has_retries):
                     await self._fail(frame, error, policy, time.monotonic() - began)
-                    return
+                    return None
             if wait:
                 uncounted += 1
                 await self._backoffs(frame, policy).wait(frame, text, wait)
@@ -140,12 +159,21 @@ class Tries:
         if uncounted:
             self._backoffs(frame, policy).note_recovery()
         await operations.join(saved)
+        return None
 
     async def _await_held_calls(self, frame: Frame) -> None:
         """A held call may yet end the attempt, so no top-level step starts before it has passed."""
         while not frame.names.prefix and (held := self._store.held_calls()):
             with self._store.blocked(frame):
                 await self._operations.join(held[0].ended)
+
+    async def _yield(self, frame: Frame) -> None:
+        """Waits for the end of the attempt. It returns if all waiting steps run again instead."""
+        if resumed := self._store.resumed:
+            with self._store.blocked(frame):
+                await self._operations.join(resumed)
+        else:
+            await self._operations.defer(ReleaseError("the worker has stopped between two steps"))
 
     def _is_refused(self, error: Exception) -> bool:
         """Returns whether a try has met an outage or a rate limit before the service did any work."""

@@ -3,12 +3,12 @@
 An attempt that must wait ends only when its other running steps are saved. Those steps may be waiting for a semaphore or
 a pool's thread that the waiting step holds. That step's function therefore gets the stop signal early, and the step
 itself then waits for the end of the attempt. The functions of the enclosing steps follow, from the inside out.
+If the wait is over before the attempt ends, the step runs again; see reruns.py.
 
 Invariants:
 
 - A function unwinds only when no operation inside it is busy, so no running step is cancelled and later repeated.
 - The other steps first get a few seconds to finish. If they need none of its locks, that usually ends the attempt.
-- A function with a pending timeout of its own is not cancelled. It ends by itself, and another step may need its except block.
 - It sees the same as at the end of an attempt: its asyncio task is cancelled, and its operations and proxied calls raise.
 - Its outcome is neither saved nor delivered, so a framework cannot pass the interruption to a model.
 """
@@ -18,15 +18,20 @@ from contextlib import suppress
 
 from .._core.frames import Frame, enclosing, promise, unwindings
 from .._tasks.attempt import YIELDED, running_loop
+from .reruns import Reruns, WaitIsOver
 from .runners import AsyncRunner, BlockingRunner
-from .store import StepStore
+from .store import Future, StepStore
 
 
 class Unwinding:
-    """Encloses one try of a step's function. If that has been unwound, it raises only when the step's caller must stop."""
+    """Encloses one try of a step's function. If that has been unwound, it raises only when the step's caller must stop.
 
-    def __init__(self, frame: Frame, store: StepStore, runner: BlockingRunner | AsyncRunner) -> None:
+    With `reruns`, it raises WaitIsOver instead if the step can run again.
+    """
+
+    def __init__(self, frame: Frame, store: StepStore, runner: BlockingRunner | AsyncRunner, reruns: Reruns | None) -> None:
         self._frame = frame
+        self._reruns = reruns
         self._store = store
         self._runner = runner
         self._task = asyncio.current_task() if running_loop() else None  # None once the function has ended
@@ -44,7 +49,6 @@ class Unwinding:
         if isinstance(error, GeneratorExit):  # the garbage collector closes an abandoned coroutine
             return
         self._store.abandon_held(self._frame)
-        self._store.function_ended(self._frame)
         with self._store.lock:
             if not (self._due.done() or self._frame.awaits_tool):
                 self._frame.unwinding = None
@@ -54,6 +58,14 @@ class Unwinding:
             task.uncancel()
         if task and task.cancelling() > self._earlier_cancellations:  # other code has cancelled it too
             raise asyncio.CancelledError(YIELDED)
+        while self._reruns:
+            is_over = self._store.background(self._reruns.until_wait_is_over(self._frame))
+            try:
+                await await_stop(self._frame.parent, self._runner, is_over)
+            finally:
+                is_over.cancel()
+            if rerun := self._reruns.begin(self._frame):
+                raise WaitIsOver(rerun)
         await await_stop(self._frame.parent, self._runner)
 
     def _schedule_cancellation(self, _: object) -> None:
@@ -66,11 +78,11 @@ class Unwinding:
             self._has_cancelled = self._task.cancel(YIELDED)
 
 
-async def await_stop(frame: Frame | None, runner: BlockingRunner | AsyncRunner) -> None:
+async def await_stop(frame: Frame | None, runner: BlockingRunner | AsyncRunner, unless: Future | None = None) -> None:
     """Raises once the attempt has stopped, or the function of the frame or of an enclosing step must unwind."""
     token = enclosing.set(frame)
     try:
-        await runner.wait(promise(), *unwindings(frame))
+        await runner.wait(unless or promise(), *unwindings(frame))
         runner.check()
     finally:
         with suppress(ValueError):  # the garbage collector closes an abandoned coroutine in another context

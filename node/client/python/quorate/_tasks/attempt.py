@@ -77,6 +77,8 @@ class Attempt:
         self.stopped_at = math.inf
         self.noticed = False  # the handler has seen the stop signal, so it may have skipped work
         self.limit_waits: dict[object, object] = {}  # the caller of each call that waits in place, or has abandoned that wait
+        self.has_stuck_call = False  # a refused call of an unknown step keeps its thread until the attempt ends
+        self.has_rerun = False  # an unwound step has run again; see _steps/reruns.py
         self.awaits_tool = False  # a tool call outside any step has ended the attempt
         self.noticed_outside_steps = False  # possibly on a thread that a step's function has started
         self.fatal = ""  # why the task must fail, whatever the handler returns
@@ -192,7 +194,7 @@ class Attempt:
             self.noticed = True
             while frame:
                 frame.interrupted, frame = True, frame.parent
-        elif self.ending and calling_attempt() is self and is_unwinding(origin()):
+        elif (self.ending or self.has_rerun) and calling_attempt() is self and is_unwinding(origin()):
             return YIELDED
         return reason
 

@@ -9,15 +9,17 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager, suppress
 from typing import Any
+from unittest import mock
 
-import anyio
 import crm
-from crm import LARGE, TIMEOUT, admin, message, text
+from crm import LARGE, TIMEOUT, admin, message, refunded, text
 from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
 
 import quorate
+from quorate._steps import store
 
+DEFAULT_GRACE_SECONDS = store.UNWIND_GRACE_SECONDS
 EIGHT = list(range(1, 9))
 FIRST_IS_LARGE = [LARGE, 1, 2, 3]
 Refund = Callable[[int], Awaitable[str]]
@@ -199,12 +201,12 @@ class Locks(Case):
 
         self.approve_first(self.start(handler))
 
-    def test_a_timeout_inside_the_lock(self) -> None:
+    def test_a_long_timeout_inside_the_lock(self) -> None:
         lock = asyncio.Lock()
 
         async def step(t: quorate.AsyncContext, refund: Refund, amount: int) -> str:
             async with lock:
-                return await asyncio.wait_for(refund(amount), 6)
+                return await asyncio.wait_for(refund(amount), 10 * TIMEOUT)
 
         self.approve_first(self.start_steps(step, FIRST_IS_LARGE))
 
@@ -336,6 +338,142 @@ class Locks(Case):
         self.approve_first(handle)
 
 
+class Reruns(Case):
+    """The attempt cannot end, because another step needs the refused one."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.has_unwound = threading.Event()
+
+    def finish(self, handler: Callable[..., Any], /, **expected: int) -> None:
+        handle = self.start(handler)
+        self.assertTrue(self.has_unwound.wait(TIMEOUT))
+        self.approve(handle, has_left_worker=False)
+        self.assertEqual(handle.result(TIMEOUT), refunded([LARGE, LARGE]))
+        self.assertEqual((self.refunds, self.calls), ([LARGE], expected))
+
+    def with_sibling(self, call: Callable[[quorate.AsyncContext, Refund], Awaitable[str]]) -> Callable[..., Any]:
+        async def handler(t: quorate.AsyncContext) -> list[Any]:
+            self.calls["handler"] += 1
+            outcome: asyncio.Future[str | None] = asyncio.Future()
+            async with self.connect(t) as refund:
+
+                async def step() -> str | None:
+                    self.calls["step"] += 1
+                    try:
+                        outcome.set_result(await asyncio.wait_for(call(t, refund), 10 * TIMEOUT))
+                    except TimeoutError:
+                        outcome.set_result(None)
+                    finally:
+                        self.has_unwound.set()
+                    return outcome.result()
+
+                async def sibling() -> str | None:
+                    return await outcome
+
+                return await asyncio.gather(t.step("sibling", sibling), t.step("refund", step))
+
+        return handler
+
+    def test_a_sibling_that_awaits_the_steps_outcome(self) -> None:
+        self.finish(self.with_sibling(lambda t, refund: refund(LARGE)), handler=1, step=2)
+
+    def test_saved_inner_steps_are_replayed(self) -> None:
+        async def call(t: quorate.AsyncContext, refund: Refund) -> str:
+            await t.step("draft", lambda: self.calls.update(["draft"]))
+            return await t.step("inner", refund, LARGE, timeout="10m")
+
+        self.finish(self.with_sibling(call), handler=1, step=2, draft=1)
+
+    def test_a_sibling_inside_the_same_step(self) -> None:
+        outer = self.with_sibling(lambda t, refund: refund(LARGE))
+
+        async def handler(t: quorate.AsyncContext) -> Any:
+            return await t.step("outer", outer, t)
+
+        self.finish(handler, handler=1, step=2)
+
+    def test_a_sibling_thread(self) -> None:
+        pool = self.enterContext(ThreadPoolExecutor(1))
+        outcome: Future[str] = Future()
+
+        def handler(t: quorate.Context) -> list[Any]:
+            def step() -> str:
+                self.calls["step"] += 1
+                try:
+                    outcome.set_result(pool.submit(self.post, t, LARGE).result(10 * TIMEOUT))
+                finally:
+                    self.has_unwound.set()
+                return outcome.result()
+
+            return t.map("branches", lambda name: step() if name == "refund" else outcome.result(TIMEOUT), ["sibling", "refund"])
+
+        self.finish(handler, step=2)
+
+    def test_a_lock_around_one_step_and_inside_another(self) -> None:
+        """A third step starts during the wait."""
+
+        async def handler(t: quorate.AsyncContext) -> list[Any]:
+            self.calls["handler"] += 1
+            lock = asyncio.Lock()
+            async with self.connect(t) as refund:
+
+                async def call() -> str:
+                    try:
+                        return await refund(LARGE)
+                    finally:
+                        self.has_unwound.set()
+
+                async def around() -> str:
+                    async with lock:
+                        return await t.step("refund", call)
+
+                async def inside() -> str:
+                    async with lock:
+                        return f"refunded {LARGE}"
+
+                async def late() -> None:
+                    await asyncio.to_thread(self.has_unwound.wait, TIMEOUT)
+                    await t.step("late", lambda: self.calls.update(["late"]))
+
+                return list(await asyncio.gather(around(), t.step("inside", inside), late()))[:2]
+
+        self.finish(handler, handler=1, late=1)
+
+    def test_a_step_with_an_unsaved_call_waits_for_the_next_attempt(self) -> None:
+        self.enterContext(mock.patch("quorate._steps.reruns.CHECK_SECONDS", 0.1))
+        has_rerun = asyncio.Event()
+
+        async def handler(t: quorate.AsyncContext) -> list[Any]:
+            self.calls["handler"] += 1
+            async with self.connect(t) as refund:
+
+                async def step() -> str:
+                    self.calls["step"] += 1
+                    if self.calls["step"] > 1:
+                        has_rerun.set()
+                    await refund(1)
+                    try:
+                        return await refund(LARGE)
+                    finally:
+                        self.has_unwound.set()
+
+                async def sibling() -> None:
+                    await asyncio.to_thread(is_approved.wait, TIMEOUT)
+                    with suppress(TimeoutError):
+                        await asyncio.wait_for(has_rerun.wait(), 1)
+
+                return await asyncio.gather(t.step("sibling", sibling), t.step("refund", step))
+
+        is_approved = threading.Event()
+        handle = self.start(handler)
+        self.assertTrue(self.has_unwound.wait(TIMEOUT))
+        self.approve(handle, has_left_worker=False)
+        is_approved.set()
+        handle.result(TIMEOUT)
+        self.assertEqual(self.calls, {"handler": 2, "step": 2})
+
+
 class Queues(Case):
     def test_a_consumer_thread_with_each_steps_client(self) -> None:
         consumer = Consumer()
@@ -448,36 +586,16 @@ class AgentLoops(Case):
 
         self.check(loop, model=1)
 
-    def outlasts_grace(self, call: Callable[[quorate.AsyncContext, Refund], Awaitable[object]]) -> None:
-        """The sibling waits for the end of the except block."""
+    def test_a_short_timeout_still_expires(self) -> None:
+        self.enterContext(mock.patch.object(store, "UNWIND_GRACE_SECONDS", DEFAULT_GRACE_SECONDS))
 
-        async def handler(t: quorate.AsyncContext) -> None:
-            async with self.connect(t) as refund:
+        async def loop(t: quorate.AsyncContext, refund: Refund) -> None:
+            try:
+                await asyncio.wait_for(refund(LARGE), 3)
+            except TimeoutError:
+                self.calls["timeout"] += 1
 
-                async def step() -> None:
-                    try:
-                        await call(t, refund)
-                    except TimeoutError:
-                        await asyncio.sleep(2 * self.unwind_grace)
-                        self.calls["timeout"] += 1
-                        self.has_unwound.set()
-
-                await asyncio.gather(t.step("sibling", self.sibling), t.step("loop", step))
-
-        self.finish(self.start(handler), {"timeout": 1})
-
-    def test_a_timeout_beyond_the_grace_still_expires(self) -> None:
-        self.outlasts_grace(lambda t, refund: asyncio.wait_for(refund(LARGE), 4))
-
-    def test_a_timeout_around_an_inner_step_still_expires(self) -> None:
-        self.outlasts_grace(lambda t, refund: asyncio.wait_for(t.step("inner", refund, LARGE), 4))
-
-    def test_a_timeout_of_anyio_still_expires(self) -> None:
-        async def call(t: quorate.AsyncContext, refund: Refund) -> None:
-            with anyio.fail_after(4):
-                await refund(LARGE)
-
-        self.outlasts_grace(call)
+        self.check(loop, timeout=1)
 
     def test_gather_that_returns_exceptions(self) -> None:
         async def loop(t: quorate.AsyncContext, refund: Refund) -> None:
