@@ -16,10 +16,10 @@ async function resultOf(app, handler, options) {
 test("children, submissions and verifiers inherit the customer", async () => {
   const app = newApp();
   const leaf = leafOf(app);
-  const pay = app.effect("pay:order", () => Promise.reject(new Error("timeout")), { verify: (t, _input) => ({ happened: true, result: t.customer }) });
+  const pay = app.effect("pay:order", () => Promise.reject(new Error("timeout")), { verify: (t, input) => ({ happened: input === "order", result: t.customer }) });
   const seen = await resultOf(app, async (t) => [
     t.customer, await t.call("call", leaf), await t.call("own", leaf, 1, { customer: t.customer }), ...await t.map("map", leaf, [2]),
-    await (await leaf.submit()).result(), await t.call("pay", pay, null, { key: "k" }),
+    await (await leaf.submit()).result(), await t.call("pay", pay, "order", { key: "k" }),
   ], { customer: "a" });
   assert.deepEqual(seen, Array(6).fill("a"));
 });
