@@ -38,7 +38,7 @@ type someTasks struct {
 	All             bool   `filter:"" env:"-" help:"Act on every task, without a filter."`
 	DryRun          bool   `env:"-" help:"Only count the tasks, and list the first ones."`
 	Yes             bool   `short:"y" env:"-" help:"Do not ask for confirmation."`
-	Cutoff          string `env:"-" help:"Continue the dry run or interrupted command that printed this value."`
+	Cutoff          string `env:"-" help:"Continue the dry run or command that printed it."`
 	JSON            bool   `name:"json" help:"Print JSON."`
 }
 

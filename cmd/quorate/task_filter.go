@@ -22,7 +22,7 @@ type taskFilterFlags struct {
 	Agent         string         `filter:"" help:"Filter by agent."`
 	Session       string         `filter:"" help:"Filter by session."`
 	Customer      customerFlag   `filter:"" env:"-" placeholder:"ID" help:"Filter by customer."`
-	NoParent      bool           `filter:"" env:"-" help:"Only tasks without a parent. Forks and the tasks that handlers submit have none."`
+	NoParent      bool           `filter:"" env:"-" help:"Only tasks without a parent."`
 	Parent        string         `filter:"" task:"" env:"-" placeholder:"ID" help:"Only the children of this task."`
 	Key           string         `filter:"" env:"-" help:"Filter by idempotency key."`
 	Error         string         `filter:"" env:"-" placeholder:"TEXT" help:"Filter by text in the error, ignoring case."`
@@ -35,7 +35,7 @@ type taskFilterFlags struct {
 	FinishedUntil timeFlag       `filter:"" env:"-" placeholder:"TIME" help:"Finished before this time."`
 	Retrying      bool           `filter:"" env:"-" help:"Only unfinished tasks that have failed an attempt, or sleep between the tries of a step."`
 	Failed        bool           `filter:"" name:"rollback-failed" help:"Only tasks with an unresolved rollback failure."`
-	Dead          bool           `filter:"" name:"dead-letters" env:"-" help:"Only dead letters: tasks that failed or timed out while no workflow was waiting for them, and that nobody has dismissed."`
+	Dead          bool           `filter:"" name:"dead-letters" env:"-" help:"Only dead letters: undismissed failures and timeouts that no workflow was waiting for."`
 }
 
 // filter returns the API's form of the flags. Ages count back from now.
