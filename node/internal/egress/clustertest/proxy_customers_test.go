@@ -308,6 +308,7 @@ func TestToolCallsHaveCustomers(t *testing.T) {
 	runCRM(t, newEra, func(t *testing.T, m *crm) {
 		m.ok(m.Admin.PutBudget(t.Context(), api.Budget{Name: "plans", FleetID: api.DefaultFleet, EachCustomer: true, Calls: 100}))
 		m.ok(m.Admin.PutBudgetOverride(t.Context(), "plans", "blocked", api.BudgetOverride{Money: new(0.0)}))
+		worker := m.token
 		m.token = m.Token(api.NewToken{Name: "backend", Roles: []string{api.RoleAgent, api.RoleSubmitter}, Agents: []string{"b*"}})
 		m.Submit(api.TaskSpec{Action: "do", Target: "it", Customer: "a", LeaseSeconds: 3600})
 		l := m.Nodes[0].MustLease("b1")
@@ -330,6 +331,16 @@ func TestToolCallsHaveCustomers(t *testing.T) {
 		m.approve(taskToApprove.FindStringSubmatch(request)[1])
 		expect("pay", "needs a person's approval", customerHeader, "c")
 		expect("pay", "ran pay", customerHeader, "b")
+
+		m.Submit(api.TaskSpec{Action: "do", Target: "it", Customer: "a", LeaseSeconds: 3600})
+		second := m.Nodes[0].MustLease("b1")
+		if _, got := m.Nodes[1].Fetch("POST", "/v1/proxy/crm/mcp", worker, rawCall("Files.read/v2"), "Accept", "application/json, text/event-stream"); !strings.Contains(got, "ran Files") {
+			t.Fatalf("a call for one of two tasks of a: got %s, want its result", got)
+		}
+		if got := m.awaitActions("Files.read/v2", "completed")[0]; got.Customer != "a" {
+			t.Errorf("a call for one of two tasks of a has customer %q", got.Customer)
+		}
+		m.Nodes[0].MustComplete("b1", second, "1")
 		m.Nodes[0].MustComplete("b1", l, "1")
 		m.hold(0, "personal")
 		expect("export", "personal data needs a basis", customerHeader, "b")

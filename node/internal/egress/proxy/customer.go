@@ -131,7 +131,7 @@ func (n *Proxy) checkOneCustomer(ctx context.Context, c *call) error {
 		own := n.customerAccounts(c, c.who)
 		i := slices.IndexFunc(running, func(w worker) bool { return !slices.Equal(n.customerAccounts(c, w), own) })
 		if i < 0 {
-			c.customerIsCertain = len(own) > 0
+			c.customerIsCertain = c.customerIsCertain || len(own) > 0
 			return nil
 		}
 		if waited >= reportDelay {

@@ -26,7 +26,8 @@ type toolCall struct {
 	creators []string // the tasks that it may be part of, sorted
 	revoked  []worker // other tasks whose handlers may still run
 
-	heldClasses []string // of the caller's tasks, if the call is direct
+	heldClasses    []string // of the caller's tasks, if the call is direct
+	commonCustomer string   // that of all creators, if there are several
 
 	lease api.Claim // set by admit, like the next two fields
 	task  string
@@ -64,6 +65,9 @@ func (t *toolCall) withCreators(ctx context.Context) context.Context {
 		}
 	}
 	ctx = tasks.WithParentClasses(ctx, classes)
+	if t.commonCustomer != "" { // the action gets no ancestor from which it could inherit it
+		ctx = tasks.WithStatedCustomers(ctx)
+	}
 	if len(t.creators) == 1 {
 		return api.WithCreator(ctx, t.creators[0])
 	}
@@ -128,7 +132,7 @@ func (t *toolCall) action(ctx context.Context) api.ActionRequest {
 	c := t.call
 	return api.ActionRequest{AgentID: c.who.Agent, InstanceID: instancePrefix + rand.Text(), TaskSpec: api.TaskSpec{
 		FleetID:      cmp.Or(c.who.Fleet, api.CallerOf(ctx).Fleet, api.DefaultFleet),
-		Customer:     c.namedCustomer,
+		Customer:     cmp.Or(c.namedCustomer, t.commonCustomer),
 		Action:       c.name,
 		Target:       c.message.Name,
 		Input:        c.message.Arguments,

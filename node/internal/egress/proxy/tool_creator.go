@@ -68,6 +68,10 @@ func (n *Proxy) findCreator(ctx context.Context, c *call) error {
 		}
 		c.tool.creators = append(c.tool.creators, w.Task)
 	}
+	if len(held) > 1 && !slices.ContainsFunc(held, func(w worker) bool { return w.Customer != c.who.Customer }) {
+		c.tool.commonCustomer = c.who.Customer
+		c.customerIsCertain = true
+	}
 	c.tool.revoked = without(c.tool.revoked, held)
 	if len(held) > 1 && slices.ContainsFunc(held, func(w worker) bool { return n.mayBePaused(ctx, &w) }) {
 		return problem.CreatorAmbiguous.Errorf("the call may be part of task %s or %s, and one of them may be paused", held[0].Task, held[1].Task).WithHint("%s", nameTaskHint)
