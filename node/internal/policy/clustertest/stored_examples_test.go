@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/ledger"
+	controlshard "github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
@@ -94,7 +95,7 @@ var fleetExamples = []storedExample{
 		w.ok(eve.PutLimit(w.t.Context(), api.Limit{Name: "inherited", Running: 1}))
 		w.ok(w.Admin.Offboard(w.t.Context(), api.OffboardRequest{Name: "eve", FleetID: w.fleet, Successor: "ann"}))
 	}},
-	{"credential budget fleet_managed_mark budget_account legacy_budget_share cost charge cost_index call_batch", (*tenant).spend},
+	{"credential budget fleet_managed_mark budget_account customer_account budget_override legacy_budget_share cost charge cost_index call_batch", (*tenant).spend},
 	{"webhook undelivered_event", func(w *tenant) {
 		w.configure(fmt.Sprintf(`"kind":"webhook","name":%q,"url":"http://%s/","events":["dismiss"]`, w.fleet, w.hookHost))
 		a := w.start(w.spec("job"))
@@ -281,12 +282,15 @@ func (w *tenant) earnStanding() {
 func (w *tenant) spend() {
 	w.configure(fmt.Sprintf(`"kind":"credential","name":%q,"preset":"openai","allow":["GET /a"]`, w.fleet))
 	w.configure(fmt.Sprintf(`"kind":"budget","name":%q,"money_per_day":5`, w.fleet))
+	plans := w.fleet + "-plans"
+	w.configure(fmt.Sprintf(`"kind":"budget","name":%q,"money_per_day":5,"each_customer":true`, plans))
+	w.ok(w.Admin.PutBudgetOverride(w.t.Context(), plans, "cus_81", api.BudgetOverride{Money: new(9.0)}))
 	raftID, day := w.Nodes[0].Router().ID.RaftID, time.Now().Unix()/86400
 	number := 1<<62 + uint64(time.Now().UnixMilli()) // above those of the node's own batches
 	account := ledger.AccountID{Budget: w.fleet, Meter: ledger.MeterNano}
 	w.commit(&ledger.Spending{Node: raftID, Number: number,
 		Calls:   []ledger.Call{{Credential: w.fleet, Fleet: w.fleet, Method: "GET", Path: "/a", Status: 200, Nano: 5, Estimated: true}},
-		Updates: []ledger.ShareUpdate{{AccountID: account, Window: day, Spent: 5}},
+		Updates: []ledger.ShareUpdate{{AccountID: account, Window: day, Spent: 5}, {AccountID: controlshard.CustomerAccount(plans, ledger.MeterNano, "cus_81"), Window: day, Spent: 5}},
 		Charges: []ledger.Charge{{Accounts: []ledger.AccountID{account}}}})
 	w.commit(&ledger.BudgetDraw{Node: raftID, Number: number, Budget: w.fleet, Meter: ledger.MeterNano, Window: day, More: 1})
 }
