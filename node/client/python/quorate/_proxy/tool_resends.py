@@ -32,9 +32,13 @@ class _Calls:
 _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDictionary()
 
 
-def has_unsaved_calls(frame: Frame) -> bool:
+def has_calls_in_flight(frame: Frame) -> bool:
     calls = _calls.get(frame)
-    return calls is not None and (calls.has_unsaved or calls.in_flight > 0)
+    return calls is not None and calls.in_flight > 0
+
+
+def has_run_tool(frame: Frame) -> bool:
+    return _calls.get(frame, _Calls()).tool_ran
 
 
 def wait_checks(frame: Frame) -> list[WaitCheck]:

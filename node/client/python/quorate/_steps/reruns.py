@@ -6,7 +6,8 @@ unwound function, such as an event that it sets, or a lock that the handler hold
 Invariants:
 
 - Only the outermost unwound step runs again, and only after each of its refused calls has passed a check.
-- It repeats no unsaved call that has passed the proxy, and overlaps no function of its last try.
+- It overlaps no function or proxied call of its last try. It repeats that try's unsaved calls, as the next attempt would.
+- After a limit, it repeats no tool call. That call could use up the budget again, and so be repeated at each reset.
 - It gets a new frame. The old one stays unwound, so a job or a thread that the last try has left behind can make no call.
 - Nothing runs again if any wait of the attempt has no check. The rerun could need a lock that is held around that wait.
 """
@@ -15,7 +16,8 @@ import asyncio
 import copy
 
 from .._core.frames import Frame, is_unwinding
-from .._proxy.tool_resends import has_unsaved_calls, wait_checks
+from .._errors import ReleaseError, ToolWait
+from .._proxy.tool_resends import has_calls_in_flight, has_run_tool, wait_checks
 from .._proxy.wait_checks import WaitCheck
 from .._tasks.attempt import Attempt
 from .store import StepStore
@@ -66,12 +68,12 @@ class Reruns:
             if any(unwound in frame.outward() for frame in self._functions):
                 return []
             checks: list[WaitCheck] = []
-            for frame, _ in self._store.deferrals:
-                if not (frame and wait_checks(frame)) or has_unsaved_calls(frame):
+            for frame, release in self._store.deferrals:
+                if not (frame and wait_checks(frame)) or has_calls_in_flight(frame):
                     return []
                 path = list(frame.outward())
                 if unwound in path:
-                    if not all(_is_repeatable(inner, unwound) for inner in path[: path.index(unwound) + 1]):
+                    if not all(_is_repeatable(inner, unwound, release) for inner in path[: path.index(unwound) + 1]):
                         return []
                     checks += wait_checks(frame)
             return checks
@@ -88,6 +90,7 @@ class Reruns:
         return not any(outer.ended or (outer.awaits_tool and outer is not unwound) for outer in unwound.outward())
 
 
-def _is_repeatable(frame: Frame, unwound: Frame) -> bool:
+def _is_repeatable(frame: Frame, unwound: Frame, release: ReleaseError) -> bool:
     has_ended = (frame.ended or frame is unwound) and (not frame.thread or frame.thread.done())
-    return has_ended and not has_unsaved_calls(frame)
+    may_repeat_in_vain = has_run_tool(frame) and not isinstance(release, ToolWait)
+    return has_ended and not (has_calls_in_flight(frame) or may_repeat_in_vain)

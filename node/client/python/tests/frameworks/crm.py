@@ -139,7 +139,7 @@ class Case(unittest.TestCase):
 
     def submit(self, task: quorate.Task[Any, Any], input: object = None) -> Any:
         if not self.worker:
-            self.worker = threading.Thread(target=self.app.run, kwargs={"drain": 0, "slots": 4}, daemon=True)
+            self.worker = threading.Thread(target=self.app.run, kwargs={"drain": 0, "slots": 4, "name": self.crm}, daemon=True)
             self.worker.start()
             self.addCleanup(self.worker.join, TIMEOUT)
             self.addCleanup(self.app.stop)

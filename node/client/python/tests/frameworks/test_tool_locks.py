@@ -17,7 +17,10 @@ from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
 
 import quorate
+from quorate._proxy import tool_waits
+from quorate._proxy.wait_checks import WaitCheck
 from quorate._steps import store
+from quorate._tasks.attempt import Attempt
 
 DEFAULT_GRACE_SECONDS = store.UNWIND_GRACE_SECONDS
 EIGHT = list(range(1, 9))
@@ -440,38 +443,83 @@ class Reruns(Case):
 
         self.finish(handler, handler=1, late=1)
 
-    def test_a_step_with_an_unsaved_call_waits_for_the_next_attempt(self) -> None:
-        self.enterContext(mock.patch("quorate._steps.reruns.CHECK_SECONDS", 0.1))
-        has_rerun = asyncio.Event()
+    def test_an_unsaved_model_call_is_repeated_once(self) -> None:
+        model = self.put_model()
 
-        async def handler(t: quorate.AsyncContext) -> list[Any]:
+        async def call(t: quorate.AsyncContext, refund: Refund) -> str:
+            await t.proxy(model).async_http_client().post("/chat", json={})
+            return await refund(LARGE)
+
+        self.finish(self.with_sibling(call), handler=1, step=2, **{"proxied model": 2})
+
+    def outlast(self, handler: Callable[..., Any], end_wait: Callable[[], object], amount: int) -> None:
+        """Ends the wait after the proxy has answered a check."""
+        was_checked = threading.Event()
+        is_over = WaitCheck.is_over
+
+        async def note_check(check: WaitCheck, attempt: Attempt) -> bool:
+            try:
+                return await is_over(check, attempt)
+            finally:
+                was_checked.set()
+
+        self.enterContext(mock.patch.object(WaitCheck, "is_over", note_check))
+        handle = self.start(handler)
+        self.assertTrue(was_checked.wait(TIMEOUT))
+        end_wait()
+        self.assertEqual(handle.result(TIMEOUT), refunded([amount, amount]))
+
+    def test_a_pause_after_a_model_call_of_the_enclosing_step(self) -> None:
+        model = self.put_model()
+
+        async def call(t: quorate.AsyncContext, refund: Refund) -> str:
+            await t.proxy(model).async_http_client().post("/chat", json={})
+            return await t.step("inner", refund, 1)
+
+        tool = "--capability", f"{self.crm}:refund"
+        admin("pause", *tool)
+        self.outlast(self.with_sibling(call), lambda: admin("resume", *tool), 1)
+        self.assertEqual((self.refunds, self.calls), ([1], {"handler": 1, "step": 2, "proxied model": 2}))
+
+    def test_a_budget_that_is_raised(self) -> None:
+        """The limit leaves refunds unmade even if a new minute begins."""
+
+        async def call(t: quorate.AsyncContext, refund: Refund) -> str:
+            return [await t.step(f"r{amount}", refund, amount) for amount in EIGHT][-1]
+
+        self.allow(2)
+        self.outlast(self.with_sibling(call), lambda: self.allow(1000), EIGHT[-1])
+        self.assertEqual((self.refunds, self.calls["handler"]), (EIGHT, 1))
+
+    def test_a_limit_after_an_unsaved_tool_call_waits_for_the_next_attempt(self) -> None:
+        self.enterContext(mock.patch("quorate._steps.reruns.CHECK_SECONDS", 0.1))
+        tool = "--capability", f"{self.crm}:refund"
+        has_rerun = threading.Event()
+
+        async def handler(t: quorate.AsyncContext) -> None:
             self.calls["handler"] += 1
             async with self.connect(t) as refund:
 
-                async def step() -> str:
-                    self.calls["step"] += 1
-                    if self.calls["step"] > 1:
+                async def step() -> None:
+                    if self.has_unwound.is_set():
                         has_rerun.set()
                     await refund(1)
+                    if not has_rerun.is_set():
+                        await asyncio.to_thread(admin, "pause", *tool)
                     try:
-                        return await refund(LARGE)
+                        await t.step("inner", refund, 2)
                     finally:
                         self.has_unwound.set()
 
-                async def sibling() -> None:
-                    await asyncio.to_thread(is_approved.wait, TIMEOUT)
-                    with suppress(TimeoutError):
-                        await asyncio.wait_for(has_rerun.wait(), 1)
+                def sibling() -> None:
+                    self.assertTrue(self.has_unwound.wait(TIMEOUT))
+                    admin("resume", *tool)
+                    has_rerun.wait(1)
 
-                return await asyncio.gather(t.step("sibling", sibling), t.step("refund", step))
+                await asyncio.gather(t.step("sibling", sibling), t.step("refund", step))
 
-        is_approved = threading.Event()
-        handle = self.start(handler)
-        self.assertTrue(self.has_unwound.wait(TIMEOUT))
-        self.approve(handle, has_left_worker=False)
-        is_approved.set()
-        handle.result(TIMEOUT)
-        self.assertEqual(self.calls, {"handler": 2, "step": 2})
+        self.start(handler).result(TIMEOUT)
+        self.assertEqual((self.refunds, self.calls), ([1, 1, 2], {"handler": 2}))
 
 
 class Queues(Case):
@@ -681,7 +729,9 @@ class AgentLoops(Case):
 
 class Refusals(Case):
     def test_a_refusal_outside_the_tasks_context_is_logged(self) -> None:
-        admin("credential", "put", self.crm, "--keep", "--while", "registered")
+        """The call names no task. If another worker's task could have made it, the proxy would refuse it as ambiguous."""
+        tool_waits._warn_about_unknown_task.cache_clear()
+        admin("credential", "put", self.crm, "--keep", "--while", "registered", "--agent", f"{self.crm}-*")
         admin("pause", "--capability", f"{self.crm}:refund")
         client = self.app.proxy(self.crm).http_client()
         consumer = Consumer()

@@ -249,6 +249,20 @@ for (const obstacle of ["approval", "pause"]) {
   };
 }
 
+cases["an inner step with an unsaved model call outlasts an approval behind an enclosing step's lock"] = async (world, c) => {
+  const provider = await startProvider(c);
+  const credential = `${world.name}-model`;
+  await world.put(credential, "--preset", "openai", "--origin", provider.url, "--price", "mock=1000/1000");
+  const limitOf = ownLimits(1);
+  await refundsOnce(world, "approval", (t, name, refund) => t.step(name, () => limitOf(t)(() => t.step("call", async () => {
+    const { baseURL, token, fetch } = t.proxy(credential);
+    const model = new OpenAI({ baseURL: `${baseURL}/v1`, apiKey: token, fetch, maxRetries: 0 });
+    await model.chat.completions.create({ model: "mock", messages: [{ role: "user", content: name }] });
+    return refund();
+  }))), { list: [1, 2] });
+  assert.deepEqual(provider.calls.map(({ task }) => task), ["refund1", "refund1", "refund2", "refund2"]);
+};
+
 async function asksOnce(world, c, behindLock) {
   const provider = await startProvider(c);
   const credential = `${world.name}-model`;

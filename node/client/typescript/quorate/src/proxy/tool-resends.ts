@@ -51,10 +51,12 @@ function messageOf(body: Buffer): { jsonrpc?: unknown; id?: unknown; method?: un
   }
 }
 
-/** Returns whether another try of the frame's function would repeat a call. */
-export function hasUnsavedCalls(frame: Frame): boolean {
-  const calls = callsByFrame.get(frame);
-  return calls !== undefined && (calls.hasUnsaved || calls.inFlight > 0);
+export function hasRunTool(frame: Frame): boolean {
+  return callsByFrame.get(frame)?.toolRan ?? false;
+}
+
+export function hasCallsInFlight(frame: Frame): boolean {
+  return (callsByFrame.get(frame)?.inFlight ?? 0) > 0;
 }
 
 /** Takes the place of a call that is not sent, because another call of the frame has ended the attempt. */
@@ -102,7 +104,8 @@ export async function sendUntilAdmitted(
     calls.toolRan ||= response.headers.has(toolRanHeader);
     calls.hasUnsaved ||= calls.toolRan || (response.ok && !messageOf(call.body).jsonrpc);
     const limitEnds = response.headers.get(waitHeader) === "limit" && response.headers.has("retry-after-ms");
-    if (!limitEnds || !hasUnsavedCalls(frame)) return response;
+    const wouldRepeatCall = calls.hasUnsaved || calls.inFlight > 0;
+    if (!limitEnds || !wouldRepeatCall) return response;
     if (calls.toolRan || calls.inFlight > 0) (frame.limitWaits ??= new Set()).add(call);
     else modelWaits.set(call, frame);
     const refusal = await response.arrayBuffer(); // frees the connection

@@ -14,7 +14,7 @@
 import { current, frameOf } from "../core/current.js";
 import { setImmediate } from "../core/real-timers.js";
 import { pause } from "../core/timers.js";
-import { hasUnsavedCalls } from "../proxy/tool-resends.js";
+import { hasCallsInFlight, hasRunTool } from "../proxy/tool-resends.js";
 import { SuspendedError } from "../proxy/tool-waits.js";
 import { waitCheckOf } from "../proxy/wait-checks.js";
 import { release, type Settlement } from "../tasks/outcome.js";
@@ -96,7 +96,8 @@ export class ParkedSteps {
   /** The same for a closed try of a step inside another, whose error defers the task. `inner` is a new frame of that step. */
   async afterDeferral(tried: Frame, inner: Frame, settlement: Settlement): Promise<void> {
     void this.journal.waits.park(inner, settlement);
-    await (hasUnsavedCalls(tried) ? pending() : this.untilWaitIsOver(inner, waitCheckOf(tried)));
+    // A repeated tool call could use up the budget again, and so be repeated at each reset.
+    await (hasRunTool(tried) || hasCallsInFlight(tried) ? pending() : this.untilWaitIsOver(inner, waitCheckOf(tried)));
   }
 
   /** Ends the attempt for an operation that the cluster does not admit now. Resolves if the caller must repeat the operation,
@@ -138,11 +139,11 @@ export class ParkedSteps {
     return [...this.openTries].some((each) => !each.isBlocked && !(frame && isWithin(each, frame)));
   }
 
-  /** Another try must have a caller, repeat no call, and overlap no step of the last one. */
+  /** Another try must have a caller, and overlap no call or step of the last one. The next attempt would repeat its unsaved calls too. */
   private canRepeat(inner: Frame): boolean {
     for (let outer = inner.parent; outer?.parent; outer = outer.parent) {
       if (outer.closed || outer.awaitsTool || outer.expiry?.aborted) return false;
     }
-    return inner.hasOneWait && !hasUnsavedCalls(inner) && ![...this.openTries].some((each) => isWithin(each.parent, inner));
+    return inner.hasOneWait && !hasCallsInFlight(inner) && ![...this.openTries].some((each) => isWithin(each.parent, inner));
   }
 }
