@@ -159,7 +159,7 @@ func (c *Control) costCorrect(x *CostCorrect) shard.Outcome {
 	for _, b := range c.budgets.rows {
 		for _, m := range []Meter{MeterNano, MeterMonthNano, MeterTaskNano} {
 			if b.Extension.EachCustomer {
-				c.correctAccounts(b, m, rows)
+				c.correctCustomerAccounts(b, m, rows)
 			} else {
 				c.correctAccounts(b, m, byAgent)
 			}
@@ -219,18 +219,12 @@ func (c *Control) correctCharges(x *CostCorrect, tier costTier, rows []corrected
 // correctAccounts applies corrected rows to one limit. Accounts of deployments and tasks get the differences, because
 // a recount would lose the agents and tasks whose records have expired.
 func (c *Control) correctAccounts(b *Budget, m Meter, rows []correctedRow) {
-	if b.Limit(m) == 0 && !b.Extension.EachCustomer || m.Window(int64(rows[0].Day)*dayMillis) != m.Window(c.now) {
+	if b.Limit(m) == 0 || m.Window(int64(rows[0].Day)*dayMillis) != m.Window(c.now) {
 		return
 	}
 	for i := range rows {
 		old := rows[i].asCall(rows[i].ancestors)
 		if !b.Matches(&old) || c.predatesBudget(b, &rows[i].CostRow) {
-			continue
-		}
-		if b.Extension.EachCustomer {
-			if !rows[i].omitsCustomer() { // otherwise the shared account would get the customers' difference
-				c.correctCustomerAccount(CustomerAccount(b.Name, m, old.Customer), &old, &Call{Nano: rows[i].next.Nano})
-			}
 			continue
 		}
 		if !b.Each && !m.PerTask() && b.Extension.Task.IsZero() {

@@ -270,3 +270,28 @@ func TestCorrectionReachesCustomersAccounts(t *testing.T) {
 		}
 	}
 }
+
+func TestCorrectionOmitsTheCallsBeforeACustomersAccount(t *testing.T) {
+	for total, want := range map[uint64]uint64{2000: 200, 500: 50} {
+		f := newCostFixture(t, shard.Format9)
+		call := Call{Millis: f.at.TimeMillis, Fleet: "f", Credential: "k", Model: "m", Agent: "a", Customer: "x", Task: costTask(1), Nano: 900}
+		f.want(shard.OK, &Spending{Node: 1, Number: 1, Calls: []Call{call}})
+		b := Budget{Name: "plans", Fleet: "f", Extension: BudgetExtension{EachCustomer: true}}
+		b.SetLimit(MeterNano, 1000)
+		f.want(shard.OK, &BudgetPutExtended{b})
+		id := CustomerAccount("plans", MeterNano, "x")
+		call.Task = costTask(2)
+		call.Nano = 100
+		f.want(shard.OK, &Spending{Node: 1, Number: 2, Calls: []Call{call}, Updates: []ShareUpdate{{AccountID: id, Window: firstCostDay, Spent: 100}}})
+		parts, err := f.Costs().PlanCorrection(total, CostCorrect{Day: firstCostDay, Credential: "k", Model: "m", Basis: CorrectToTotal})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, part := range parts {
+			f.want(shard.OK, &part.Command)
+		}
+		if got := f.Account(id, firstCostDay, f.now).Spent; got != want {
+			t.Errorf("after a correction from 1000 to %d, the account has %d, want %d", total, got, want)
+		}
+	}
+}

@@ -1,6 +1,8 @@
 package control
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/quorate/quorate/ledger/shard"
@@ -129,11 +131,30 @@ func (c *Control) checkCustomerBudget(old, b *Budget) string {
 	return ""
 }
 
-// correctCustomerAccount applies the correction of a cost row, unless the account began after the row's day.
-func (c *Control) correctCustomerAccount(id AccountID, old, next *Call) {
-	a := c.storedAccount(id, id.rowKey())
-	if a != nil && a.Window == id.Meter.Window(old.Millis) && a.Since/dayMillis <= old.Millis/dayMillis {
-		c.adjustAccount(id, old, next)
+// correctCustomerAccounts applies the corrected rows of one day to a limit's accounts, except those that began later.
+// The rows of an account's first day may include earlier calls. If they exceed its spending, it changes in proportion.
+func (c *Control) correctCustomerAccounts(b *Budget, m Meter, rows []correctedRow) {
+	type change struct{ old, next uint64 }
+	changes := map[string]change{}
+	for i := range rows {
+		row := &rows[i]
+		// A row that omits its customers would give their difference to the shared account.
+		if b.Matches(new(row.asCall(row.ancestors))) && !c.predatesBudget(b, &row.CostRow) && !row.omitsCustomer() {
+			sum := changes[row.Customer]
+			changes[row.Customer] = change{addAmounts(sum.old, row.Nano), addAmounts(sum.next, row.next.Nano)}
+		}
+	}
+	day := int64(rows[0].Day)
+	for _, customer := range slices.Sorted(maps.Keys(changes)) {
+		id, sum := CustomerAccount(b.Name, m, customer), changes[customer]
+		a := c.storedAccount(id, id.rowKey())
+		if a == nil || a.Window != m.Window(day*dayMillis) || a.Since/dayMillis > day {
+			continue
+		}
+		if a.Spent < sum.old {
+			sum = change{a.Spent, scaleAmount(sum.next, a.Spent, sum.old)}
+		}
+		c.adjustAccount(id, &Call{Millis: day * dayMillis, Nano: sum.old}, &Call{Nano: sum.next})
 	}
 }
 
