@@ -4,6 +4,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -388,6 +389,58 @@ func TestCustomersBudgetsNeedFormat9(t *testing.T) {
 		c.ExpectCode(code, nodetest.Err(c.Admin.CustomerBudget(t.Context(), "plans", "a")))
 		if _, body := c.Nodes[0].Fetch("GET", "/v1/proxy/k/MARKED", c.AdminToken, "", customerHeader, "a"); !strings.Contains(body, code) {
 			t.Errorf("a call with a customer: got %s, want %s", body, code)
+		}
+	})
+}
+
+func TestCheckSeesTheCustomersLimit(t *testing.T) {
+	runPlans(t, 1, func(t *testing.T, p plans) {
+		expectCheck := func(want, token, customer string) {
+			t.Helper()
+			body := strings.NewReader(`{"model":"m","max_tokens":10,"messages":[]}`)
+			r, err := http.NewRequestWithContext(t.Context(), "POST", p.Nodes[0].URL+"/v1/proxy/~check/m/v1/chat/completions", body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if customer != "" {
+				r.Header.Set(customerHeader, customer)
+			}
+			response, err := p.HTTP(token).Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer response.Body.Close()
+			if got := response.Header.Get("Quorate-Wait-Check"); got != want {
+				t.Errorf("a check that names %q: got status %d and %q, want %q", customer, response.StatusCode, got, want)
+			}
+		}
+		key := taskKeyOf(p.worker, p.start(0, "w", "a"))
+		p.expect("ok", key)
+		p.expect("budget_spent", key)
+		expectCheck("waiting", key, "")
+		expectCheck("waiting", p.backend, "a")
+		expectCheck("over", p.backend, "b")
+		p.override("a", 2)
+		expectCheck("over", key, "")
+	})
+}
+
+func TestWebhooksNameTheCustomer(t *testing.T) {
+	runPlans(t, 1, func(t *testing.T, p plans) {
+		verbs := []string{"submit", "credential_use", "budget_spent", "budget_override"}
+		r := p.NewReceiver()
+		p.ExpectCode("", nodetest.Err(p.Admin.AllowHost(t.Context(), r.Host.IP())))
+		p.ExpectCode("", nodetest.Err(p.Admin.PutWebhook(t.Context(), api.NewWebhook{Name: "billing", URL: r.URL, Events: verbs})))
+		p.expect("ok", taskKeyOf(p.worker, p.start(0, "w", "a")))
+		p.expectSpent("a", 1)
+		p.override("a", 2)
+		for _, verb := range verbs {
+			p.Eventually("the event "+verb, func() error {
+				if !slices.ContainsFunc(r.Deliveries(), func(d nodetest.Delivery) bool { return d.At("verb") == verb && d.At("customer") == "a" }) {
+					return fmt.Errorf("the deliveries are %v", r.Deliveries())
+				}
+				return nil
+			})
 		}
 	})
 }
