@@ -114,6 +114,10 @@ func (l *line) provenance(p ledger.Provenance) {
 	l.list("sponsors", p.Sponsors)
 	l.list("inherited_data_classes", p.Classes)
 	l.text("customer", p.Customer, false)
+	if p.ForeignCustomer {
+		l.name("foreign_customer")
+		l.b = append(l.b, "true"...)
+	}
 }
 
 func (l *line) digest(name string, h *[32]byte) {

@@ -48,13 +48,16 @@ type Provenance struct {
 	CopyOf CopyOrigin
 	// Customer is the name under which the task is listed and charged, in its fleet. It never changes. Since format 9.
 	Customer string
+	// ForeignCustomer is set if an ancestor in another fleet has a customer, which descendants in that fleet get. Since format 9.
+	ForeignCustomer bool
 }
 
 // Encode returns the value of task.Spec.Provenance, which is nil for the zero Provenance.
 func (p *Provenance) Encode() []byte {
 	b := wire.AppendString(nil, p.Token)
 	hasLists := len(p.Ancestors)+len(p.Requesters)+len(p.Tokens)+len(p.Creators)+len(p.Sponsors)+len(p.Classes) > 0
-	hasCopyOf := p.CopyOf.Original != "" || p.Customer != "" // each field needs all that precede it
+	hasFormat9 := p.Customer != "" || p.ForeignCustomer
+	hasCopyOf := p.CopyOf.Original != "" || hasFormat9 // each field needs all that precede it
 	if !hasLists && !hasCopyOf && len(p.ResultClass)+len(p.Original) == 0 {
 		if p.Token == "" {
 			return nil
@@ -82,8 +85,11 @@ func (p *Provenance) Encode() []byte {
 	if hasCopyOf {
 		b = wire.AppendString(wire.AppendString(b, p.CopyOf.Original), p.CopyOf.History)
 	}
-	if p.Customer != "" {
+	if hasFormat9 {
 		b = wire.AppendString(b, p.Customer)
+	}
+	if p.ForeignCustomer {
+		b = wire.AppendBool(b, true)
 	}
 	return b
 }
@@ -117,6 +123,7 @@ func DecodeProvenance(b []byte) (p Provenance) {
 		}
 		if hasText && len(r.Rest()) > 0 {
 			p.Customer = r.Str()
+			p.ForeignCustomer = len(r.Rest()) > 0 && r.Bool()
 		}
 	}
 	return p
@@ -136,6 +143,7 @@ func (p *Provenance) Merge(from *Provenance, by string) {
 func (p *Provenance) Inherit(id TaskID, from *Provenance, by, class string) {
 	p.Merge(from, by)
 	p.Customer = cmp.Or(p.Customer, from.Customer)
+	p.ForeignCustomer = p.ForeignCustomer || from.ForeignCustomer
 	p.Classes = lists.Union(p.Classes, class)
 	if extra := len(p.Requesters) - MaxRequesters; extra > 0 { // the workers of an endless chain
 		p.Requesters = slices.Concat(p.Requesters[:MaxRequesters/2], p.Requesters[MaxRequesters/2+extra:])

@@ -8,7 +8,7 @@ import (
 	"github.com/quorate/quorate/ledger/shard"
 )
 
-// A task's customer is the last field of its provenance, so a task without one needs no memory for it. The node that
+// A task's customer is at the end of its provenance, so a task without one needs no memory for it. The node that
 // admits a task decides its customer. The ledger keeps customers from receiving each other's results through a shared
 // key. Invariants, since format 9:
 //

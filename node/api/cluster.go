@@ -280,7 +280,8 @@ type Record struct {
 	Sponsors          []string `json:"sponsors,omitempty" doc:"Like creators, for agents' tokens"`
 	InheritedClasses  []string `json:"inherited_data_classes,omitempty"`
 
-	Customer string `json:"customer,omitempty" doc:"The customer of a new task, a proxied call, an override or a budget's threshold"`
+	Customer        string `json:"customer,omitempty" doc:"The customer of a new task, a proxied call, an override or a budget's threshold"`
+	ForeignCustomer bool   `json:"foreign_customer,omitempty" doc:"An ancestor of the new task in another fleet has a customer"`
 
 	Hash  string `json:"hash" doc:"Hex Merkle leaf hash of the record: SHA-256 of a zero byte followed by its canonical bytes (RFC 6962)"`
 	Bytes []byte `json:"bytes,omitempty" doc:"In exports, the canonical bytes in base64"`

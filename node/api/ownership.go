@@ -20,6 +20,8 @@ type Provenance struct {
 
 	ResultClass string `json:"result_class,omitempty" doc:"The class that its handler has declared for its result"`
 
+	ForeignCustomer bool `json:"foreign_customer,omitempty" doc:"An ancestor in another fleet has a customer, which this task's descendants in that fleet inherit"`
+
 	KeyScope string `json:"key_scope,omitempty" doc:"For a link's copy: identifies the cluster that has issued its idempotency key"`
 	Original string `json:"original,omitempty" doc:"For a link's copy that may be retried here: its task in the other cluster"`
 

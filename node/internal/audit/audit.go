@@ -228,6 +228,7 @@ func renderRecord(r *ledger.Record, body []byte) api.Record {
 		p := ledger.DecodeProvenance([]byte(r.Provenance))
 		x.Requesters, x.RequesterTokenIDs, x.Creators, x.Sponsors, x.InheritedClasses = p.Requesters, p.Tokens, p.Creators, p.Sponsors, p.Classes
 		x.Customer = p.Customer
+		x.ForeignCustomer = p.ForeignCustomer
 		for _, id := range p.Ancestors {
 			x.AncestorTaskIDs = append(x.AncestorTaskIDs, id.String())
 		}

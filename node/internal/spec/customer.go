@@ -13,7 +13,7 @@ import (
 func CheckCustomer(field, name string) *api.Error {
 	switch {
 	case name == "":
-		return problem.Invalid(field + " must not be empty").WithHint("pass the customer's ID, or omit %s", field)
+		return problem.Invalid(field+" must not be empty").WithHint("pass the customer's ID, or omit %s", field)
 	case len(name) > shard.MaxCustomerBytes:
 		return problem.Invalid(fmt.Sprintf("%s has %d bytes; the limit is %d", field, len(name), shard.MaxCustomerBytes)).
 			WithHint("use a short, opaque ID")

@@ -31,6 +31,13 @@ var descents = []start{
 		spec.CreatorTaskID = between
 		return s.submit(spec)
 	}},
+	{name: "through a deleted task of a third fleet", obtain: polled, create: func(s *scene) bool {
+		first := s.Submit(api.TaskSpec{FleetID: "tools", Action: "relay", Target: "it", CreatorTaskID: s.creator})
+		spec := s.spec()
+		spec.CreatorTaskID = s.Submit(api.TaskSpec{FleetID: "search", Action: "relay", Target: "it", CreatorTaskID: first})
+		s.evict(spec.CreatorTaskID)
+		return s.submit(spec)
+	}},
 	{name: "child that names nothing", obtain: polled, create: func(s *scene) bool {
 		return s.saveStep(api.StepRequest{Name: "child", Task: &api.TaskSpec{Action: action, Target: s.target}})
 	}},

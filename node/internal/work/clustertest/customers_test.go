@@ -172,6 +172,35 @@ func TestNoKeyJoinsTwoCustomers(t *testing.T) {
 	})
 }
 
+// The root is a keyed run, which only its shard's leader can describe.
+func TestSubmissionWithoutCustomersNeedsNoDistantAncestor(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Nodes: 3, Shards: 4}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		root := must(c.Admin.SendKeyed(t.Context(), messageOf("", "chat")))(t).TaskID
+		onOtherShard := func(fleet, creator string) (api.TaskSpec, string) {
+			for i := 0; ; i++ {
+				s := api.TaskSpec{FleetID: fleet, Action: "run", Target: "job", IdempotencyKey: fmt.Sprint(i), CreatorTaskID: creator}
+				if id := c.Submit(s); c.ShardOf(id) != c.ShardOf(root) {
+					return s, id
+				}
+			}
+		}
+		_, creator := onOtherShard("tools", root)
+		last, _ := onOtherShard("reports", creator)
+		for shard := range uint32(5) {
+			c.TransferLeader(shard, c.Nodes[0])
+		}
+		c.TransferLeader(c.ShardOf(root), c.Nodes[2])
+		c.Partition(c.Nodes[2])
+		began := time.Now()
+		must(c.ClientOf(c.Nodes[0]).Submit(t.Context(), last))(t)
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the submission took %v while the root's shard had no leader, want no wait", took)
+		}
+		c.Heal()
+	})
+}
+
 func TestScheduleChangesItsCustomer(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Nodes: 1}, func(t *testing.T, c *nodetest.Cluster) {
 		handler := api.WithCreator(t.Context(), c.Submit(jobOf("eve", "")))

@@ -76,11 +76,9 @@ func (n *Tasks) requireCustomerFormat(ctx context.Context, f *formatCheck, custo
 	return f.require(ctx, n.Router, ledger.Format9, "a customer")
 }
 
-// customerAbove returns the customer of the nearest of a task's ancestors that is in a fleet.
+// customerAbove returns the customer of the nearest of a task's ancestors that is in a fleet. It may need the leaders
+// of their shards, so call it only if the task or an ancestor is known to have a customer.
 func (n *Tasks) customerAbove(ctx context.Context, ancestors []ledger.TaskID, fleet string) (string, error) {
-	if n.FormatOf(spec.ControlShard) < ledger.Format9 {
-		return "", nil
-	}
 	for _, id := range slices.Backward(ancestors) {
 		if o, err := n.recordedOrigin(ctx, id); err != nil || o.fleet == fleet {
 			return o.Customer, err

@@ -174,7 +174,9 @@ func (n *Tasks) inherit(ctx context.Context, p *ledger.Provenance, from ledger.T
 	if !byStep && !caller.Proven() {
 		o.by, o.Requesters = "", nil
 	}
-	if err == nil && o.fleet != fleet {
+	involvesCustomer := o.Customer != "" || o.ForeignCustomer
+	if err == nil && o.fleet != fleet && involvesCustomer {
+		o.ForeignCustomer = true
 		o.Customer, err = n.customerAbove(ctx, o.Ancestors, fleet)
 	}
 	p.Inherit(from, &o.Provenance, o.by, o.class)
@@ -248,7 +250,7 @@ func (n *Tasks) recordedOrigin(ctx context.Context, id ledger.TaskID) (origin, e
 		return origin{}, err
 	}
 	p := ledger.Provenance{Token: r.TokenID, Ancestors: parseIDs(r.AncestorTaskIDs), Requesters: r.Requesters, Tokens: r.RequesterTokenIDs,
-		Creators: r.Creators, Sponsors: r.Sponsors, Classes: r.InheritedClasses, Customer: r.Customer}
+		Creators: r.Creators, Sponsors: r.Sponsors, Classes: r.InheritedClasses, Customer: r.Customer, ForeignCustomer: r.ForeignCustomer}
 	return origin{Provenance: p, fleet: r.FleetID, by: r.Actor, class: r.Classification, creator: r.ParentTaskID}, nil
 }
 
@@ -268,7 +270,7 @@ func originOfTask(t *api.Task) origin {
 			o.reachedMillis = p.LostHistoryAt.UnixMilli()
 		}
 		o.Provenance = ledger.Provenance{Token: p.TokenID, Ancestors: parseIDs(p.Ancestors), Requesters: p.Requesters, Tokens: p.TokenIDs,
-			Creators: p.Creators, Sponsors: p.Sponsors, Classes: p.Classes}
+			Creators: p.Creators, Sponsors: p.Sponsors, Classes: p.Classes, ForeignCustomer: p.ForeignCustomer}
 	}
 	o.Customer = t.Customer
 	return o
@@ -290,6 +292,7 @@ func renderProvenance(t *task.Task) *api.Provenance {
 	p := ledger.DecodeProvenance(t.Spec.Provenance)
 	out := &api.Provenance{DataClass: class, Classes: p.Classes, TokenID: p.Token, Requesters: p.Requesters, TokenIDs: p.Tokens,
 		Creators: p.Creators, Sponsors: p.Sponsors, Authors: authors, ResultClass: p.ResultClass, Original: p.Original}
+	out.ForeignCustomer = p.ForeignCustomer
 	out.LostHistoryAt = spec.TimePtr(t.ReachedMillis)
 	out.KeyScope, _ = shard.CutKeyScope(t.Spec.Key)
 	for _, id := range p.Ancestors {
