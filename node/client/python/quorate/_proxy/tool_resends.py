@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from .._core.frames import Frame, is_unwinding
+from .._errors import ReleaseError, ToolWait
 from .._tasks.attempt import Attempt
 from .._transport.http import Response
 from .calls import Caller, Exchange, attempt_of
@@ -37,8 +38,18 @@ def has_calls_in_flight(frame: Frame) -> bool:
     return calls is not None and calls.in_flight > 0
 
 
-def has_run_tool(frame: Frame) -> bool:
-    return _calls.get(frame, _Calls()).tool_ran
+def may_repeat_in_vain(frame: Frame, release: ReleaseError) -> bool:
+    """Returns whether a rerun would repeat a tool call that could use up the budget again, and so at each reset."""
+    return _calls.get(frame, _Calls()).tool_ran and not isinstance(release, ToolWait)
+
+
+def lacks_check(frame: Frame) -> bool:
+    """Returns whether the frame waits for something that the proxy cannot check, such as a quota.
+
+    The SDK has no record of the refusals of an MCP client with its own transport, and those are not counted here.
+    """
+    refusals = _calls.get(frame, _Calls()).refusals
+    return not all(refusals.values()) if refusals else not frame.awaits_tool
 
 
 def wait_checks(frame: Frame) -> list[WaitCheck]:

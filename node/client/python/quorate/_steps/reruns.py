@@ -16,8 +16,8 @@ import asyncio
 import copy
 
 from .._core.frames import Frame, is_unwinding
-from .._errors import ReleaseError, ToolWait
-from .._proxy.tool_resends import has_calls_in_flight, has_run_tool, wait_checks
+from .._errors import ReleaseError
+from .._proxy.tool_resends import has_calls_in_flight, may_repeat_in_vain, wait_checks
 from .._proxy.wait_checks import WaitCheck
 from .._tasks.attempt import Attempt
 from .store import StepStore
@@ -92,5 +92,4 @@ class Reruns:
 
 def _is_repeatable(frame: Frame, unwound: Frame, release: ReleaseError) -> bool:
     has_ended = (frame.ended or frame is unwound) and (not frame.thread or frame.thread.done())
-    may_repeat_in_vain = has_run_tool(frame) and not isinstance(release, ToolWait)
-    return has_ended and not (has_calls_in_flight(frame) or may_repeat_in_vain)
+    return has_ended and not (has_calls_in_flight(frame) or may_repeat_in_vain(frame, release))

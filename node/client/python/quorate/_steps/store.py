@@ -16,6 +16,7 @@ from .._core.frames import Branch, Frame, HeldCall, enclosing, expiries, promise
 from .._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
 from .._introspection.event_loop import expire_own_timeout, has_pending_timeout
 from .._introspection.lineage import clock
+from .._proxy.tool_resends import lacks_check, may_repeat_in_vain
 from .._tasks.attempt import STOPPED, SUSPENDED, THROTTLED_SECONDS, YIELDED, Attempt, running_loop
 from .._transport.cluster import LONG_POLL_SECONDS, Node
 from .._transport.link import start
@@ -79,6 +80,7 @@ class StepStore:
         self._busy: set[object] = set()  # operations and branches that do not wait, and unfinished background work
         self._parked: dict[Frame, tuple[Future, asyncio.Task[Any] | None]] = {}
         self._deferred: set[Frame] = set()  # those that wait for the attempt's end, and the operations around them
+        self._spared: set[Frame] = set()  # deferred, but not unwound, because they could not run again in place
         self.deferrals: list[tuple[Frame | None, ReleaseError]] = []
         self.resumed: Future | None = None  # exists while deferrals end the attempt, and is done if reruns cancel them all
         self._held: list[HeldCall] = []
@@ -146,7 +148,11 @@ class StepStore:
                 self.resumed = promise()
             self.deferrals.append((frame, release))
             self._block(frame, 1)
+            is_spared = frame is not None and lacks_check(frame)
             while frame:
+                is_spared |= may_repeat_in_vain(frame, release)
+                if is_spared:
+                    self._spared.add(frame)
                 self._deferred.add(frame)
                 self.order.leave(frame, self._attempt.handler_loop)
                 frame = frame.parent
@@ -173,6 +179,7 @@ class StepStore:
         self.deferrals = others
         still_deferred = {outer for frame, _ in others if frame for outer in frame.outward()}
         self._deferred &= still_deferred
+        self._spared &= still_deferred
         for outer in set(rerun.outward()) - still_deferred:
             outer.interrupted = False
         self._attempt.has_rerun = True
@@ -201,7 +208,7 @@ class StepStore:
         if not self._may_unwind:
             self._unwind_timer = self._unwind_timer or self.background(self._await_unwind_grace())
             return
-        for frame in self._deferred - self.around_busy():
+        for frame in self._deferred - self._spared - self.around_busy():
             self._deferred.discard(frame)
             if frame.unwinding and not frame.unwinding.done():
                 frame.interrupted = True

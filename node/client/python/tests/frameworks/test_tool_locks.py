@@ -355,7 +355,9 @@ class Reruns(Case):
         self.assertEqual(handle.result(TIMEOUT), refunded([LARGE, LARGE]))
         self.assertEqual((self.refunds, self.calls), ([LARGE], expected))
 
-    def with_sibling(self, call: Callable[[quorate.AsyncContext, Refund], Awaitable[str]]) -> Callable[..., Any]:
+    def with_sibling(
+        self, call: Callable[[quorate.AsyncContext, Refund], Awaitable[str]], timeout: float = 10 * TIMEOUT
+    ) -> Callable[..., Any]:
         async def handler(t: quorate.AsyncContext) -> list[Any]:
             self.calls["handler"] += 1
             outcome: asyncio.Future[str | None] = asyncio.Future()
@@ -364,7 +366,7 @@ class Reruns(Case):
                 async def step() -> str | None:
                     self.calls["step"] += 1
                     try:
-                        outcome.set_result(await asyncio.wait_for(call(t, refund), 10 * TIMEOUT))
+                        outcome.set_result(await asyncio.wait_for(call(t, refund), timeout))
                     except TimeoutError:
                         outcome.set_result(None)
                     finally:
@@ -491,35 +493,31 @@ class Reruns(Case):
         self.outlast(self.with_sibling(call), lambda: self.allow(1000), EIGHT[-1])
         self.assertEqual((self.refunds, self.calls["handler"]), (EIGHT, 1))
 
-    def test_a_limit_after_an_unsaved_tool_call_waits_for_the_next_attempt(self) -> None:
-        self.enterContext(mock.patch("quorate._steps.reruns.CHECK_SECONDS", 0.1))
+    def test_an_enclosing_step_with_an_unsaved_tool_call_keeps_running(self) -> None:
         tool = "--capability", f"{self.crm}:refund"
-        has_rerun = threading.Event()
 
-        async def handler(t: quorate.AsyncContext) -> None:
-            self.calls["handler"] += 1
-            async with self.connect(t) as refund:
+        async def call(t: quorate.AsyncContext, refund: Refund) -> str:
+            async def inner() -> str:
+                try:
+                    return await refund(2)
+                finally:
+                    self.has_unwound.set()
 
-                async def step() -> None:
-                    if self.has_unwound.is_set():
-                        has_rerun.set()
-                    await refund(1)
-                    if not has_rerun.is_set():
-                        await asyncio.to_thread(admin, "pause", *tool)
-                    try:
-                        await t.step("inner", refund, 2)
-                    finally:
-                        self.has_unwound.set()
+            await refund(1)
+            await t.step("pause", admin, "pause", *tool)
+            return await t.step("inner", inner)
 
-                def sibling() -> None:
-                    self.assertTrue(self.has_unwound.wait(TIMEOUT))
-                    admin("resume", *tool)
-                    has_rerun.wait(1)
+        self.outlast(self.with_sibling(call), lambda: admin("resume", *tool), 2)
+        self.assertEqual((self.refunds, self.calls), ([1, 2], {"handler": 1, "step": 1}))
 
-                await asyncio.gather(t.step("sibling", sibling), t.step("refund", step))
-
-        self.start(handler).result(TIMEOUT)
-        self.assertEqual((self.refunds, self.calls), ([1, 1, 2], {"handler": 2}))
+    def test_a_wait_without_a_check_lets_the_functions_timeout_expire(self) -> None:
+        """An older node offers no check."""
+        self.enterContext(mock.patch("quorate._proxy.tool_resends.CHECK_HEADER", "absent"))
+        handle = self.start(self.with_sibling(lambda t, refund: refund(LARGE), timeout=10 * self.unwind_grace))
+        self.assertTrue(self.has_unwound.wait(TIMEOUT))
+        self.approve(handle, has_left_worker=True)
+        self.assertEqual(handle.result(TIMEOUT), [None, f"refunded {LARGE}"])
+        self.assertEqual(self.refunds, [LARGE])
 
 
 class Queues(Case):
