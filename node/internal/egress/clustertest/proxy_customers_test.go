@@ -213,6 +213,18 @@ func TestDirectCallBelongsToNoTask(t *testing.T) {
 	})
 }
 
+func TestDirectCallIsNotAttributedToTheOnlyWorker(t *testing.T) {
+	runPlans(t, 5, func(t *testing.T, p plans) {
+		web := p.Token(api.NewToken{Name: "web", Roles: []string{api.RoleAgent, api.RoleSubmitter}})
+		p.expect("ok", web, customerHeader, "a")
+		p.expectSpent("a", 1)
+		costs, err := p.Admin.Costs(t.Context(), api.CostFilter{By: "agent"})
+		if err != nil || len(costs.Costs) != 1 || costs.Costs[0].AgentID != "web" {
+			t.Errorf("got %+v (%v), want one row for web", costs.Costs, err)
+		}
+	})
+}
+
 func TestUnnamedCallIsNotChargedToAGuessedCustomer(t *testing.T) {
 	runPlans(t, 5, func(t *testing.T, p plans) {
 		p.Register("w2", "do:it")

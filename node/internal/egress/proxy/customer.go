@@ -98,15 +98,16 @@ func (n *Proxy) identifyDirect(ctx context.Context, c *call) error {
 }
 
 // directCaller returns the agent and fleet of a direct call. A web server runs no agent, so it is enough that its token
-// could register one under the token's name.
+// could register one under the token's name. That name comes first, so that the number of workers changes no attribution.
 func (n *Proxy) directCaller(c *call, caller *api.Caller, q heldTasksRequest) (worker, bool) {
 	if c.of.Fleet != "" && !caller.Sees(c.of.Fleet) { // a pool agent must hold one of the fleet's tasks
 		return worker{}, false
 	}
 	fleet := cmp.Or(c.of.Fleet, caller.Fleet)
-	who, ok := n.registered(q.matchesAgent, caller, fleet)
-	if !ok && q.matchesAgent(caller.Name) && n.fleets.LocalHome(caller.Name).Fleet == "" {
-		who, ok = worker{Agent: caller.Name, Fleet: fleet}, true
+	who := worker{Agent: caller.Name, Fleet: fleet}
+	ok := q.matchesAgent(caller.Name) && n.fleets.LocalHome(caller.Name).Fleet == ""
+	if !ok {
+		who, ok = n.registered(q.matchesAgent, caller, fleet)
 	}
 	return who, ok && caller.Sees(cmp.Or(who.Fleet, api.DefaultFleet))
 }
