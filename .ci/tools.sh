@@ -10,7 +10,7 @@ all_e2e_tools="$real_time_tools prometheus?"
 declare -A stage_tools=(
   [lint]='go-modules shell-linters?'
   [lint-python]='python-linters'
-  [lint-typescript]='typescript-worker typescript-sdk typescript-frameworks'
+  [lint-typescript]='typescript-worker typescript-sdk typescript-frameworks typescript-web'
   [compat]='python3.11? typescript-sdk?'
   [quick]='typescript-worker?'
   [tour]='binary shell-tools?'
@@ -73,6 +73,7 @@ install_tool() {
   typescript-worker) npm_ci node/client/typescript ;;
   typescript-sdk) npm_ci node/client/typescript/quorate ;;
   typescript-frameworks) npm_ci node/client/typescript/frameworks ;;
+  typescript-web) npm_ci docs/examples/web ;;
   typescript-clients) with_node22 npm_ci node/client/typescript/clients ;;
   interop-clients)
     with_node22 npm_ci chaos/e2e/interop/testdata/models &&

@@ -1,4 +1,4 @@
-// Command mock is a model, a bank and a shop for trying the examples by hand. It prints each payment.
+// Command mock is a model, a bank, a shop and a payment provider for trying the examples by hand. It prints each payment.
 package main
 
 import (
@@ -27,6 +27,8 @@ func main() {
 	http.HandleFunc("POST /stream", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, "The moon moves the sea.")
 	})
+	handleModel()
+	handleProvider()
 	log.Fatal(http.ListenAndServe(*address, nil))
 }
 

@@ -1,12 +1,13 @@
 #!/bin/sh
-# Type-checks the worker, the SDK and its examples; run npm ci in both first. Then lints every TypeScript and JavaScript
-# file of the repository, except those that eslint.config.mjs ignores. ESLint is installed outside the repository,
-# because one of its dependencies contains Go source that ./... would match.
+# Type-checks the worker, the SDK and its examples; run npm ci in both and in docs/examples/web first. Then lints every
+# TypeScript and JavaScript file of the repository, except those that eslint.config.mjs ignores. ESLint is installed outside
+# the repository, because one of its dependencies contains Go source that ./... would match.
 set -eu
 cd "$(dirname "$0")"
 node_modules/.bin/tsc --noEmit
 quorate/node_modules/.bin/tsc --noEmit --project quorate
 quorate/node_modules/.bin/tsc --project quorate/tsconfig.examples.json
+quorate/node_modules/.bin/tsc --project ../../../docs/examples/web
 node --test quorate/lint/layout.test.mjs
 tools=$(mktemp -d)
 trap 'rm -rf "$tools"' EXIT
