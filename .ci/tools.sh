@@ -24,6 +24,7 @@ declare -A stage_tools=(
   [interop]='binary node22 mcp-server shell-tools? nginx? haproxy? prometheus? tinyproxy? namespaces? typescript-sdk? interop-clients?'
   [protocols]='node22 protocol-suites'
   [tutorials]='binary go-modules shell-tools? pip? venv? typescript-sdk?'
+  [web]='binary chromium python-web typescript-sdk typescript-web'
   [kubernetes]='binary kubernetes? namespaces?'
   [e2e-chaos]=$all_e2e_tools
   [e2e-programs]=$all_e2e_tools
@@ -52,6 +53,7 @@ install_tool() {
   namespaces) apt_install ip iproute2 && unshare --net --mount true ;;
   dpkg) has dpkg-deb && apt_install update-ca-certificates ca-certificates ;;
   qemu) apt_install qemu-arm qemu-user ;;
+  chromium) apt_install chromium chromium ;;
   browser) ! $full || { apt_install chromium chromium && npm_ci node/internal/server/console/check; } ;; # -short opens none
 
   python3.11) python3 -c 'import tomllib' ;;
@@ -60,6 +62,7 @@ install_tool() {
   python-linters) { has ruff && has mypy; } || conda_create python-linters ruff mypy ;;
   python-agents) conda_create python-agents python=3.12 openai-agents=0.10 ;;
   python-langgraph) conda_create python-langgraph python=3.12 langgraph=1.1 ;;
+  python-web) conda_create python-web python=3.12 fastapi uvicorn httpx openai ;;
   python-clients)
     conda_create python-clients python=3.11 postgresql redis-server psycopg psycopg2 asyncpg sqlalchemy pymysql \
       mysql-connector-python redis-py grpcio boto3 mcp=1 openai opentelemetry-sdk &&

@@ -18,11 +18,15 @@ const (
 
 // A model streams a report in the format of OpenAI's Responses API. While it is paused, each report stops after its
 // opening, which leaves time to kill a process.
-type model struct{ paused atomic.Bool }
+type model struct {
+	paused atomic.Bool
+	calls  atomic.Int64
+}
 
 func handleModel() {
 	m := new(model)
 	http.HandleFunc("POST /v1/responses", m.stream)
+	http.HandleFunc("GET /model/calls", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, m.calls.Load()) })
 	http.HandleFunc("POST /model/pause", func(http.ResponseWriter, *http.Request) { m.paused.Store(true) })
 	http.HandleFunc("POST /model/resume", func(http.ResponseWriter, *http.Request) { m.paused.Store(false) })
 }
@@ -32,6 +36,7 @@ func (m *model) stream(w http.ResponseWriter, r *http.Request) {
 	if !decode(w, r, &in) {
 		return
 	}
+	m.calls.Add(1)
 	w.Header().Set("Content-Type", "text/event-stream")
 	send := func(event, field string, value any) {
 		data, _ := json.Marshal(map[string]any{"type": event, field: value}) // plain values

@@ -54,7 +54,7 @@ func startBrowser(t testing.TB) *browser {
 		t.Fatal(err)
 	}
 	c := exec.Command(program, "--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--ignore-certificate-errors", "--no-first-run", "--disable-background-networking",
-		"--disable-component-update", "--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir="+t.TempDir(), "about:blank")
+		"--disable-component-update", "--disable-quic", "--disable-sync", "--hide-scrollbars", "--remote-debugging-pipe", "--user-data-dir="+t.TempDir(), "about:blank")
 	c.ExtraFiles = []*os.File{in, out} // Chromium expects descriptors 3 and 4
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
