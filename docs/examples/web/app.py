@@ -54,7 +54,11 @@ def write(t: quorate.Context, topic: str) -> Iterator[str]:
     client = models.with_options(base_url=f"{p.base_url}/v1", api_key=p.token, http_client=p.http_client())
     try:
         with client.responses.create(model="gpt-5", input=topic, max_output_tokens=500, stream=True) as events:
-            yield from (event.delta for event in events if event.type == "response.output_text.delta")
+            for event in events:
+                if event.type == "response.output_text.delta":
+                    yield event.delta
+                elif event.type in ("response.failed", "error"):
+                    raise quorate.PermanentError("the model failed")
     except openai.RateLimitError as error:
         if error.code == "budget_spent":  # refund now, instead of waiting for next month's budget
             raise quorate.PermanentError(LIMIT_REACHED) from error

@@ -46,6 +46,7 @@ async function* write(t: Context, topic: string): AsyncGenerator<string> {
   try {
     for await (const event of await client.responses.create({ model: "gpt-5", input: topic, max_output_tokens: 500, stream: true })) {
       if (event.type === "response.output_text.delta") yield event.delta;
+      if (event.type === "response.failed" || event.type === "error") throw new PermanentError("the model failed");
     }
   } catch (error) {
     // Refund now, instead of waiting for next month's budget.

@@ -53,7 +53,8 @@ esac
 
 run_node() {
   exec "$quorate" start --data-dir "$data/node" --cluster-key "$data/cluster.key" --bootstrap-expect 1 --log-level warn \
-    --api "$api" --peer "127.0.0.1:$((port + 4))" --gossip "127.0.0.1:$((port + 5))"
+    --api "$api" --peer "127.0.0.1:$((port + 4))" --gossip "127.0.0.1:$((port + 5))" \
+    > >(cat) 2>&1 # on a terminal, the node would ask you to create a token
 }
 
 run_mock() { exec "$data/mock" -listen "$mock"; }

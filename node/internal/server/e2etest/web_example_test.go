@@ -67,6 +67,7 @@ func TestWebExample(t *testing.T) {
 			s.overrideRaisesSpentBudget()
 			s.sigtermFinishesRunningStep()
 			s.raiseBudget("globex") // an interrupted call costs money too
+			s.unfinishedReportIsRefunded()
 			s.reportSurvivesKill("shop")
 			s.reportSurvivesKill("node")
 			s.deployChangesOnlyNewRuns()
@@ -160,6 +161,13 @@ func (s *shopScenario) failedDeliveryIsRefunded() {
 	s.acme.shows("status", "We could not deliver the report, and have refunded you.")
 	s.acme.shows("runs", "Glacierscancelled<i>Tides</i>delivered")
 	s.expectRefund("a failed delivery")
+}
+
+func (s *shopScenario) unfinishedReportIsRefunded() {
+	s.globex.checkOut(s.globex.order("Failure", "me@example.com"), "paid")
+	s.globex.shows("status", "We could not write the report, and have refunded you.")
+	s.globex.shows("text", "")
+	s.expectRefund("a failure of the model")
 }
 
 func (s *shopScenario) repeatedOrderStartsOneRun() {
