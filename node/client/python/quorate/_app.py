@@ -283,7 +283,7 @@ class App:
         return Handle(self._link, task_id)
 
     def tasks(self, *, limit: int = 100, **filters: FilterValue) -> list[dict[str, Any]]:
-        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, error, since="2h" and retrying=True.
+        """Lists tasks. The filters are those of GET /v1/tasks, such as key, state, session, since="2h" and retrying=True.
 
         customer selects one customer's tasks, and must not be empty or None. no_parent=True omits children.
         """

@@ -23,6 +23,20 @@ class OnCluster(harness.OnCluster):
         self.assertEqual(asyncio.run(self.app.count_async(target=self.target, state=["ready", "failed"])), 1)
         self.assertEqual(asyncio.run(self.app.bulk_async("retry", target=self.target, state="cancelled")).done, 3)
 
+    def test_a_session_has_both_names(self) -> None:
+        job = self.app.remote(f"job:{self.target}")
+        inside = job.submit(1, session=self.target)
+        job.submit(2)
+        for name in ("session", "session_id"):
+            self.assertEqual([task["task_id"] for task in self.app.tasks(**{name: self.target})], [inside.id])
+            self.assertEqual(self.app.count(**{name: self.target}), 1)
+        self.assertRaises(ValueError, self.app.tasks, session="a", session_id="b")
+        self.assertEqual(self.app.bulk("cancel", session=self.target).done, 1)
+
+    def test_an_unknown_key_is_named_as_such(self) -> None:
+        with self.assertRaisesRegex(quorate.QuorateError, "bad_task_id.*no task has this ID or.* key"):
+            self.app.handle(f"order-{self.target}").signal("paid", 1)
+
     def test_ages_count_from_the_dry_run(self) -> None:
         self.app.remote(f"job:{self.target}").submit(1)
         for age in ("2h", timedelta(hours=2), "2020-01-01T00:00:00Z"):

@@ -14,6 +14,7 @@ from .._transport.link import Link
 MAX_PAGE = 1000
 MAX_EXAMPLES = 8
 _TIME_FILTERS = ("since", "until", "finished_since", "finished_until")
+_ALIASES = {"session": "session_id"}  # as in a submission
 
 FilterValue = str | bool | datetime | timedelta | Sequence[str]
 BulkVerb = Literal["cancel", "retry", "dismiss", "purge"]
@@ -42,8 +43,10 @@ def _encode(link: Link, filters: Mapping[str, FilterValue], now: float) -> dict[
     if "customer" in filters:  # a missing ID must not select the tasks of all customers
         checked_customer(filters["customer"])
     times = {name: datetime.fromtimestamp(now - age, UTC) for name, age in _ages(filters).items()}
+    if "session" in filters and "session_id" in filters:
+        raise ValueError("session and session_id are the same filter; pass one of them")
     return ({"fleet_id": link.fleet} if link.fleet else {}) | {
-        name: _text(times.get(name, value)) for name, value in filters.items()
+        _ALIASES.get(name, name): _text(times.get(name, value)) for name, value in filters.items()
     }
 
 
