@@ -70,7 +70,7 @@ type agentRunCmd struct {
 }
 
 func (*agentRunCmd) Help() string {
-	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_CUSTOMER (empty without a customer), QUORATE_DEPENDENCIES (the IDs of --after), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
+	return `The command's environment has QUORATE_TASK_ID, QUORATE_EPOCH, QUORATE_ATTEMPT, QUORATE_IDEMPOTENCY_KEY, QUORATE_ACTION, QUORATE_TARGET, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key), QUORATE_CUSTOMER (unchanged without a customer), QUORATE_DEPENDENCIES (the IDs of --after), QUORATE_OUTCOME_FILE and QUORATE_STEP_SOCKET. A traced task adds TRACEPARENT and TRACESTATE.
 
 If the task's input is a JSON string, as with "submit --lines", QUORATE_TASK_INPUT contains its text. The variable is unset for any other input, and for a string that contains NUL or exceeds 64 KiB. Standard input always has the whole task.
 

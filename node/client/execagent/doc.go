@@ -16,8 +16,8 @@
 // Standard input is the lease as one line of JSON, including task_id, epoch and input.
 // The environment has QUORATE_TASK_ID, QUORATE_EPOCH (the fencing token; pass it to
 // systems that the command modifies), QUORATE_ACTION, QUORATE_TARGET, QUORATE_ATTEMPT,
-// QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY and
-// QUORATE_CUSTOMER (both empty if the task has none). An input that is a JSON string is also in
+// QUORATE_IDEMPOTENCY_KEY, QUORATE_AGENT_ID, QUORATE_FLEET_ID, QUORATE_AFFINITY (empty without a key) and
+// QUORATE_CUSTOMER (unchanged without a customer). An input that is a JSON string is also in
 // QUORATE_TASK_INPUT, unless it contains NUL or exceeds [MaxInputEnvBytes].
 // The agent's token is not added; for the
 // credential proxy, pass the client's TaskKey through Config.Env. Standard output, up
