@@ -26,6 +26,7 @@ type cli struct {
 	Login      loginCmd      `cmd:"" help:"Log in to a cluster."`
 	Console    consoleCmd    `cmd:"" help:"Open the web console."`
 
+	Batch  batchCmd  `cmd:"" help:"Run a script for each input line, and resume where it stopped."`
 	Submit submitCmd `cmd:"" help:"Submit tasks."`
 	Task   taskCmd   `cmd:"" help:"Inspect, approve, retry and cancel tasks."`
 	Limit  limitCmd  `cmd:"" help:"Limit the concurrency and rate of tasks."`

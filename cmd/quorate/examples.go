@@ -35,6 +35,10 @@ var examples = map[string][]string{
 	},
 	"console": {"quorate console", "quorate console --print"},
 
+	"batch": {
+		`quorate batch flac.batch 'ffmpeg -y -i "$1" "${1%.wav}.flac"' < recordings.txt`,
+		`quorate batch --max 16 pages.batch 'curl -fsS -- "$1"' < urls.txt > pages.txt`,
+	},
 	"submit": {
 		`quorate submit echo:hello --input '{"n":1}' --wait`,
 		"quorate submit convert:file --file tasks.jsonl --priority high",

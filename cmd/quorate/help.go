@@ -25,7 +25,7 @@ var commandGroups = []struct {
 	commands []string
 }{
 	{"Get started", []string{"dev", "connect", "login", "console", "disconnect", "help", "completion", "version"}},
-	{"Work", []string{"submit", "task", "action", "agent", "crew", "schedule", "limit", "step", "keyed", "declaration"}},
+	{"Work", []string{"batch", "submit", "task", "action", "agent", "crew", "schedule", "limit", "step", "keyed", "declaration"}},
 	{"Coordination", []string{"reservation", "handoff", "message", "pitfall"}},
 	{"Quality and audit", []string{"gate", "eval", "compliance", "ledger", "blueprint"}},
 	{"Access and integrations", []string{"fleet", "token", "credential", "budget", "webhook", "local", "hook"}},

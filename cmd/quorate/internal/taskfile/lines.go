@@ -87,16 +87,24 @@ func trimLine(line string) string {
 	return strings.TrimPrefix(line, text.Mark)
 }
 
-// Next returns the next task and its line number, or io.EOF after the last task.
-func (l *Lines) Next() (s api.TaskSpec, number int, err error) {
-	line := ""
+// NextLine returns the next line that is not empty and its number. Its only error is io.EOF.
+func (l *Lines) NextLine() (line string, number int, err error) {
 	for line == "" {
 		if l.rest == "" {
-			return s, l.number, io.EOF
+			return "", l.number, io.EOF
 		}
 		line, l.rest, _ = strings.Cut(l.rest, "\n")
 		line = trimLine(line)
 		l.number++
+	}
+	return line, l.number, nil
+}
+
+// Next returns the next task and its line number, or io.EOF after the last task.
+func (l *Lines) Next() (s api.TaskSpec, number int, err error) {
+	line, number, err := l.NextLine()
+	if err != nil {
+		return s, number, err
 	}
 	s = l.template
 	if s.IdempotencyKey != "" {
