@@ -60,6 +60,7 @@ type Agent struct {
 	version *version       // nil if the manifest declares a version
 	spool   *spool         // nil without a StateDir
 	steps   *stepServer    // set by Run; nil if commands cannot use steps
+	guards  *guardPool     // set by Run
 	uploads sync.WaitGroup // goroutines that upload task logs
 }
 
@@ -114,6 +115,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	defer stop()
 	defer context.AfterFunc(a.abort, stop)()
 	a.draining = ctx.Done()
+	a.guards = new(guardPool)
+	defer a.guards.close()
 	var err error
 	if a.steps, err = listenForSteps(); err != nil {
 		a.cfg.Logger.Warn("cannot create a socket, so commands cannot use `quorate step`", "layer", "L1", "error", err)

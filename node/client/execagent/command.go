@@ -32,7 +32,7 @@ const (
 const pipeWait = time.Second
 
 // command runs the command once in a new session. Its process group is killed when the command
-// exits, ctx is done or this process dies.
+// exits, and its session when ctx is done or this process dies.
 func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Settlement {
 	run, cancel := a.withTimeout(ctx) // storing the output does not count towards the timeout
 	defer cancel()
@@ -66,11 +66,11 @@ func (a *Agent) command(ctx context.Context, t api.Lease, env ...string) api.Set
 	if t.Traceparent != "" {
 		cmd.Env = append(cmd.Env, "TRACEPARENT="+t.Traceparent, "TRACESTATE="+t.Tracestate)
 	}
-	g, err := newGuard()
+	g, err := a.guards.get()
 	if err != nil {
 		a.cfg.Logger.Warn("cannot start the guard process; if this agent is killed, the command's children keep running", "layer", "L1", "task", t.TaskID, "error", err)
 	}
-	defer g.end()
+	defer a.guards.put(g)
 	if run.Err() != nil {
 		return notRun("%v", context.Cause(run))
 	}

@@ -41,14 +41,15 @@
 // The session has no terminal, so a password prompt gets an error, or EOF if it reads
 // standard input.
 //
-// If a task is cancelled, times out, is reassigned or exceeds Timeout, its process
-// group gets SIGTERM, and SIGKILL after Grace. If the lease cannot be renewed, both
-// signals are sent before it expires. Processes left in the group are killed when the
-// command exits.
+// If a task is cancelled, times out, is reassigned or exceeds Timeout, every process of its
+// session gets SIGTERM, and SIGKILL after Grace (session_linux.go). If the lease cannot be renewed,
+// both signals are sent before it expires. When the command exits by itself, only the processes left
+// in its process group are killed.
 //
-// If the agent itself is killed, a guard shell kills the process group (guard.go).
-// Without /bin/sh there is no guard, and Linux kills only the command itself. A process
-// that creates its own session or group (setsid) survives, so it must not perform the
+// If the agent itself is killed, a guard shell kills the session (guard.go).
+// Without /bin/sh there is no guard, and Linux kills only the command itself. On other systems, such
+// as macOS, all these signals reach only the command's process group. A process
+// that creates its own session (setsid) survives, so it must not perform the
 // task's effect. PID 1 inherits such processes and should call [ReapOrphans].
 //
 // # Steps

@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"syscall"
@@ -121,4 +123,33 @@ func runOnHourLease(t *testing.T, script string, renew http.HandlerFunc) <-chan 
 		settled <- s
 	})
 	return settled
+}
+
+func TestPauseReachesTheSession(t *testing.T) {
+	fifo := filepath.Join(t.TempDir(), "pid")
+	pids := openFifo(t, fifo)
+	p, err := start(exec.Command("sh", "-c", "timeout 1000 sh -c 'echo $$ >"+fifo+"; exec sleep 1000'; echo finished"), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		p.stop(syscall.SIGKILL)
+		<-p.ended
+	}()
+	var pid int
+	if _, err := fmt.Fscan(pids, &pid); err != nil {
+		t.Fatal(err)
+	}
+	for _, paused := range []bool{true, false} {
+		p.setPaused(paused)
+		for late := time.Now().Add(time.Minute); ; runtime.Gosched() { // only a parent can wait for this event
+			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+			if err == nil && strings.Contains(string(stat), ") T ") == paused {
+				break
+			}
+			if time.Now().After(late) {
+				t.Fatalf("paused %v: the grandchild has the status %q, %v", paused, stat, err)
+			}
+		}
+	}
 }

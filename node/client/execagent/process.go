@@ -21,8 +21,11 @@ type process struct {
 	guard *guard
 	ended chan struct{} // closed after the command has exited and its group was killed
 	err   error         // the command's exit error; read only after ended is closed
-	mu    sync.Mutex
-	over  bool // the group ID may have been reused
+
+	mu       sync.Mutex // guards the fields below
+	over     bool       // the group ID may have been reused
+	stopping bool       // the running command was told to stop
+	paused   bool
 }
 
 // start starts cmd, watched by g if g is not nil. Output goes to cmd's Stdout and Stderr, including
@@ -60,22 +63,57 @@ func (p *process) run(began chan<- error) {
 	}
 	p.err = awaitEnd(p.cmd, func() {
 		out.wait()
-		p.signal(syscall.SIGKILL) // kill processes left in the group
-		p.mu.Lock()
-		p.over = true
-		p.mu.Unlock()
+		p.killLeftovers()
 		out.end()
 	})
 	children.forget(p.cmd)
 	close(p.ended)
 }
 
-// signal sends s to the command's process group.
-func (p *process) signal(s syscall.Signal) {
+// killLeftovers kills the processes that remain after the command has exited: those of its group, and after a stop
+// those of its whole session. It also completes a kill that the guard has begun, because the guard is ended next.
+func (p *process) killLeftovers() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.over {
-		_ = signalGroup(p.cmd.Process.Pid, s) // the group may have exited already
+	if p.stopping || p.paused || p.guard.mayHaveKilled() {
+		signalSession(p.cmd.Process.Pid, syscall.SIGKILL)
+	} else {
+		_ = signalGroup(p.cmd.Process.Pid, syscall.SIGKILL) // the group may be empty
+	}
+	p.over = true
+}
+
+// stop sends s to the command's session, and reports whether the command was still running. If it had exited before
+// the first stop, its exit code is its own decision, and only its group gets s.
+func (p *process) stop(s syscall.Signal) (running bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over {
+		return false
+	}
+	pid := p.cmd.Process.Pid
+	running = !isZombie(pid)
+	p.stopping = p.stopping || running
+	if p.stopping {
+		signalSession(pid, s)
+	} else {
+		_ = signalGroup(pid, s) // the group may be empty
+	}
+	return running
+}
+
+// setPaused pauses or resumes the command's session.
+func (p *process) setPaused(paused bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over {
+		return
+	}
+	p.paused = paused
+	if paused {
+		signalSession(p.cmd.Process.Pid, pauseSignal)
+	} else {
+		signalSession(p.cmd.Process.Pid, resumeSignal)
 	}
 }
 
@@ -87,7 +125,7 @@ const (
 )
 
 // supervise waits for the process to end, and reports whether it had to be stopped. The
-// group gets SIGTERM when ctx ends, and SIGKILL after grace or at [client.StopDeadline],
+// session gets SIGTERM when ctx ends, and SIGKILL after grace or at [client.StopDeadline],
 // whichever is first. The guard enforces that deadline too, in case this process is frozen.
 func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped bool) {
 	check := time.NewTimer(firstDeadlineCheck)
@@ -99,14 +137,15 @@ func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped b
 		case <-p.ended:
 			return stopped
 		case <-cancelled:
-			stopped, cancelled, graceOver = !p.exited(), nil, time.After(grace)
-			p.signal(syscall.SIGTERM)
+			cancelled = nil
+			graceOver = time.After(grace)
+			stopped = p.stop(syscall.SIGTERM)
 		case <-graceOver:
-			p.signal(syscall.SIGKILL)
+			p.stop(syscall.SIGKILL)
 		case <-check.C:
 			deadline, ok := p.stopDeadline(ctx)
 			if left := time.Until(deadline); ok && left <= 0 {
-				p.signal(syscall.SIGKILL)
+				p.stop(syscall.SIGKILL)
 			} else if ok {
 				if !deadline.Equal(guarded) {
 					guarded = deadline
@@ -124,19 +163,12 @@ func (p *process) stopDeadline(ctx context.Context) (deadline time.Time, ok bool
 	if !hostclock.LeaseInDoubt(ctx) {
 		return client.StopDeadline(ctx)
 	}
-	p.signal(pauseSignal)
+	p.setPaused(true)
 	deadline, ok = client.StopDeadline(ctx)
 	if time.Until(deadline) > 0 {
-		p.signal(resumeSignal)
+		p.setPaused(false)
 	}
 	return deadline, ok
-}
-
-// exited reports whether the command has already ended, so that its exit code is its own decision.
-func (p *process) exited() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.over || isZombie(p.cmd.Process.Pid)
 }
 
 // capture copies a command's output like package exec, but also reports when all writers have
@@ -201,26 +233,22 @@ func (c *capture) end() {
 
 // childList tracks the processes that this package started and waits for.
 type childList struct {
-	sync.Mutex
-	pids map[int]struct{}
+	starting sync.RWMutex // read-locked from a fork until its ID is recorded; ReapOrphans locks it
+	pids     sync.Map     // a set of int
 }
 
-var children = childList{pids: map[int]struct{}{}}
+var children childList
 
 // start starts cmd and records it atomically, so that ReapOrphans never reaps it.
 func (l *childList) start(cmd *exec.Cmd) error {
-	l.Lock()
-	defer l.Unlock()
+	l.starting.RLock()
+	defer l.starting.RUnlock()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	l.pids[cmd.Process.Pid] = struct{}{}
+	l.pids.Store(cmd.Process.Pid, nil)
 	return nil
 }
 
 // forget removes a command after it has been waited for.
-func (l *childList) forget(cmd *exec.Cmd) {
-	l.Lock()
-	defer l.Unlock()
-	delete(l.pids, cmd.Process.Pid)
-}
+func (l *childList) forget(cmd *exec.Cmd) { l.pids.Delete(cmd.Process.Pid) }

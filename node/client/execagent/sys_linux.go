@@ -36,14 +36,14 @@ func ReapOrphans() (reaped int) {
 	if err != nil {
 		return 0
 	}
-	children.Lock()
-	defer children.Unlock()
+	children.starting.Lock()
+	defer children.starting.Unlock()
 	for _, d := range dirs {
 		pid, err := strconv.Atoi(d.Name())
 		if err != nil {
 			continue
 		}
-		if _, own := children.pids[pid]; own || !isZombie(pid) {
+		if _, own := children.pids.Load(pid); own || !isZombie(pid) {
 			continue
 		}
 		if got, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil); err == nil && got == pid {

@@ -18,6 +18,11 @@ func awaitEnd(cmd *exec.Cmd, rest func()) error {
 	return err
 }
 
+// signalSession signals only the leader's process group, because this platform has no /proc to find the others.
+func signalSession(leader int, s syscall.Signal) {
+	_ = signalGroup(leader, s) // it may have exited already
+}
+
 // ReapOrphans does nothing. It is needed only for PID 1 on Linux.
 func ReapOrphans() int { return 0 }
 

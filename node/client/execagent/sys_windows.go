@@ -17,6 +17,7 @@ func checkPlatform() error { return errWindows }
 func procAttr() *syscall.SysProcAttr        { panic(errWindows) }
 func sessionAttr() *syscall.SysProcAttr     { panic(errWindows) }
 func signalGroup(int, syscall.Signal) error { panic(errWindows) }
+func signalSession(int, syscall.Signal)     { panic(errWindows) }
 func awaitEnd(*exec.Cmd, func()) error      { panic(errWindows) }
 func isZombie(int) bool                     { panic(errWindows) }
 

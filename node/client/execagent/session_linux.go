@@ -1,0 +1,84 @@
+package execagent
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// No system call signals a session, and programs such as timeout(1) leave the command's process group. The
+// other groups are therefore found in /proc. A scan is not atomic: processes fork and change groups during it.
+// The session's ID cannot be reused meanwhile, because its leader is reaped afterwards (awaitEnd).
+
+// member is a process of a session.
+type member struct{ pid, group int }
+
+// sessionMembers lists the processes of a session that are outside its leader's group.
+func sessionMembers(session int) (members []member) {
+	dir, err := os.Open("/proc")
+	if err != nil {
+		return nil
+	}
+	defer dir.Close()
+	names, _ := dir.Readdirnames(0) // use the names that could be read
+	for _, name := range names {
+		pid, err := strconv.Atoi(name)
+		if err != nil {
+			continue
+		}
+		if id, err := unix.Getsid(pid); err != nil || id != session {
+			continue
+		}
+		if group, err := unix.Getpgid(pid); err == nil && group != session && group > 1 {
+			members = append(members, member{pid, group})
+		}
+	}
+	return members
+}
+
+// signalSession sends s to the processes of the session that leader leads.
+func signalSession(leader int, s syscall.Signal) {
+	switch s {
+	case syscall.SIGSTOP:
+		_ = signalGroup(leader, s) // it may have exited already
+		signalUntilNoneIsNew(leader, s)
+	case syscall.SIGKILL:
+		// Pause first, so that a script cannot react to its child's death. Kill the leader last, because the kernel
+		// resumes a group that its death orphans.
+		signalSession(leader, syscall.SIGSTOP)
+		signalUntilNoneIsNew(leader, s)
+		_ = signalGroup(leader, s)
+	default: // one scan, which spares the processes that a signal handler starts
+		groups := []int{leader}
+		for _, m := range sessionMembers(leader) {
+			if !slices.Contains(groups, m.group) {
+				groups = append(groups, m.group)
+			}
+		}
+		for _, group := range groups {
+			_ = signalGroup(group, s)
+		}
+	}
+}
+
+// signalUntilNoneIsNew repeats the scan until it finds no new process that may be signalled. The signal must prevent
+// further forks. Zombies stay in /proc, so the session need not become empty.
+func signalUntilNoneIsNew(session int, s syscall.Signal) {
+	seen := map[member]bool{}
+	for again := true; again; {
+		again = false
+		for _, m := range slices.Backward(sessionMembers(session)) { // children usually have the higher IDs
+			if seen[m] {
+				continue
+			}
+			seen[m] = true
+			if syscall.Kill(m.pid, 0) != syscall.EPERM {
+				again = true
+			}
+			_ = signalGroup(m.group, s) // includes a child that was forked after the scan
+		}
+	}
+}
