@@ -2,6 +2,7 @@ package execagent
 
 import (
 	"context"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -205,7 +206,7 @@ func (c *capture) begin(started bool) {
 	}
 	c.done = make(chan struct{})
 	for i, r := range c.ours {
-		c.copies.Go(func() { _, _ = io.Copy(c.to[i], r) }) // until EOF or end
+		c.copies.Go(func() { copyPipe(c.to[i], r) })
 	}
 	go func() {
 		c.copies.Wait()
@@ -226,9 +227,28 @@ func (c *capture) wait() {
 // end stops copying.
 func (c *capture) end() {
 	for _, r := range c.ours {
-		_ = r.Close()
+		_ = r.SetReadDeadline(time.Now()) // every pipe supports deadlines
 	}
 	c.copies.Wait()
+	for _, r := range c.ours {
+		_ = r.Close()
+	}
+}
+
+// maxPipeBytes is the largest buffer that a command can give a pipe without privileges.
+const maxPipeBytes = 1 << 20
+
+// copyPipe copies until EOF or the pipe's deadline. It then reads once more, because a slow writer
+// leaves the end of the output in the pipe.
+func copyPipe(w io.Writer, r *os.File) {
+	if _, err := io.Copy(w, r); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return
+	}
+	_ = r.SetReadDeadline(time.Now().Add(pipeWait / 10)) // a process outside the group may keep the pipe open
+	rest := make([]byte, maxPipeBytes)
+	if n, _ := r.Read(rest); n > 0 {
+		_, _ = w.Write(rest[:n]) // the writers keep their own errors
+	}
 }
 
 // childList tracks the processes that this package started and waits for.
