@@ -11,14 +11,12 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/api/textfile"
 	"github.com/quorate/quorate/node/client/execagent"
 )
-
-// maxKeyLineBytes is the longest line that appears in its task's key. A longer line appears as a digest.
-const maxKeyLineBytes = 1 << 10
 
 // Lines makes one task of each line that is not empty. The task's input is the line as a JSON string.
 type Lines struct {
@@ -122,7 +120,8 @@ func (l *Lines) keySuffix(line string) string {
 	if n := l.seen[line]; n > 1 {
 		repeat = "#" + strconv.Itoa(n)
 	}
-	if len(line) > maxKeyLineBytes || text.Name(":"+line) != nil { // a key must be a valid name
+	tooLong := len(l.template.IdempotencyKey+repeat+":"+line) > node.MaxKeyBytes
+	if tooLong || text.Name(":"+line) != nil { // a key must be a valid name
 		return fmt.Sprintf("%s#sha256:%x", repeat, sha256.Sum256([]byte(line)))
 	}
 	return repeat + ":" + line

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/api/text"
 	"github.com/quorate/quorate/node/api/textfile"
@@ -74,7 +75,7 @@ func TestBadLineIsRefusedWithItsNumber(t *testing.T) {
 }
 
 func FuzzLinesHaveDistinctKeysInAnyOrder(f *testing.F) {
-	long := strings.Repeat("x", maxKeyLineBytes+1)
+	long := strings.Repeat("x", node.MaxKeyBytes+1)
 	f.Add("aa\nb\naa\n#2:aa\n")
 	f.Add(long + "\n" + long + "\n" + long + "y")
 	f.Fuzz(func(t *testing.T, file string) {
@@ -108,6 +109,19 @@ func TestEveryLineHasAValidKey(t *testing.T) {
 	for i, key := range keys {
 		if fault := text.Name(key); fault != nil {
 			t.Errorf("line %q has the key %q: %s", lines[i], key, fault.What)
+		}
+	}
+}
+
+func TestKeyOfALongLineFitsTheLimit(t *testing.T) {
+	longest := strings.Repeat("x", node.MaxKeyBytes-len("k:"))
+	_, keys, err := readLines(t, strings.Join([]string{longest, longest, longest + "x", longest + longest}, "\n"))
+	if err != nil || keys[0] != "k:"+longest {
+		t.Fatalf("got keys %q and error %v, want the first line's text in its key", keys, err)
+	}
+	for i, key := range keys {
+		if len(key) > node.MaxKeyBytes {
+			t.Errorf("line %d has a key of %d bytes, want at most %d", i+1, len(key), node.MaxKeyBytes)
 		}
 	}
 }
