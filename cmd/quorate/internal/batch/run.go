@@ -55,6 +55,16 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
 	helpers.Go(func() { r.progress.follow(watching, ctx.Done()) })
+	stopJobs := make(chan struct{})
+	helpers.Go(func() {
+		defer close(stopJobs)
+		select {
+		case <-abort:
+		case <-watching.Done():
+		case err := <-b.node.Fatal(): // no result can be stored, so a drain would never end
+			stop(err)
+		}
+	})
 	helpers.Go(func() {
 		if err := r.submit(working, watching, pending); err != nil {
 			stop(err)
@@ -64,7 +74,7 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	})
 	err := b.node.WorkWith(working, client.WorkConfig{
 		Manifest:    api.Manifest{AgentID: caller, Capabilities: []api.Capability{{Action: "run", Target: "line"}}},
-		Concurrency: b.cfg.Max, Perform: r.perform, Drain: drainTime, Abort: abort, Grace: stopGrace, Logger: slog.New(slog.DiscardHandler)})
+		Concurrency: b.cfg.Max, Perform: r.perform, Drain: drainTime, Abort: stopJobs, Grace: stopGrace, Logger: slog.New(slog.DiscardHandler)})
 	stop(err)
 	stopWatching()
 	helpers.Wait()
