@@ -59,9 +59,11 @@ type affinityFlags struct {
 }
 
 func (*submitCmd) Help() string {
-	return `With --lines, a command of "agent run" gets its line in QUORATE_TASK_INPUT. Empty lines are skipped, and all other text is kept, including spaces. The file is UTF-8 or UTF-16, with LF or CRLF, and at most 32 MiB. It is read to its end first: if a line contains NUL, is wrongly encoded or exceeds 64 KiB, nothing is submitted.
+	return `With --lines, a command of "agent run" gets its line in QUORATE_TASK_INPUT. Begin its script with "exec </dev/null": standard input holds the task, which programs such as ffmpeg and ssh would read. Empty lines are skipped, and all other text is kept, including spaces. The file is UTF-8 or UTF-16, with LF or CRLF, and at most 32 MiB. It is read to its end first: if a line contains NUL, is wrongly encoded or exceeds 64 KiB, nothing is submitted.
 
-To make such a batch resumable, add --key. A task's key is then KEY:LINE, so the same command submits only the lines that have no task yet, in any order. A line's second occurrence has the key KEY#2:LINE. A line above 1 KiB, or with a control character or trailing white space, is replaced by its digest. To run the failures again, use "task retry".`
+To make such a batch resumable, add --key. A task's key is then KEY:LINE, so the same command submits only the lines that have no task yet, in any order. A line's second occurrence has the key KEY#2:LINE. A line is replaced by its digest if the key would exceed 512 bytes, or if it has a control character or trailing white space. To run the failures again, use "task retry".
+
+Keys expire with their tasks, by default a day after they finish, and the command then runs those lines again. Add --session, which keeps early tasks for up to 30 days while the batch runs, and give the node a --task-retention that covers your last repeat. On one machine, "quorate batch" needs no node, and nothing expires.`
 }
 
 // Run submits one task or a file of tasks.
