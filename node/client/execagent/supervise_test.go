@@ -16,7 +16,7 @@ func TestSlowWriterGetsTheWholeOutput(t *testing.T) {
 	cmd := exec.Command("head", "-c", "40000", "/dev/zero")
 	cmd.Stdout = writerFunc(func(p []byte) {
 		if got == 0 {
-			time.Sleep(2 * pipeWait)
+			time.Sleep(2 * pipeWait) // the slow write, which must outlast the wait for the pipes
 		}
 		got += len(p)
 	})

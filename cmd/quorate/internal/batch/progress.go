@@ -16,6 +16,13 @@ const (
 	logInterval      = 10 * time.Second
 )
 
+// Terminal control sequences.
+const (
+	eraseLine = "\r\x1b[K"
+	wrapOff   = "\x1b[?7l"
+	wrapOn    = "\x1b[?7h"
+)
+
 // maxShownLine limits how much of a line a failure quotes.
 const maxShownLine = 200
 
@@ -86,7 +93,7 @@ func (p *progress) follow(ctx context.Context, interrupted <-chan struct{}) {
 			ticks = nil
 			p.mu.Lock()
 			p.erase()
-			fmt.Fprintf(p.out, "interrupted: waiting for the running jobs (%d); press Ctrl-C again to stop them\n", p.running)
+			display.Say(p.out, "interrupted: waiting for the running jobs (%d); press Ctrl-C again to stop them\n", p.running)
 			p.mu.Unlock()
 		}
 	}
@@ -97,17 +104,17 @@ func (p *progress) draw() {
 	defer p.mu.Unlock()
 	line := counter(p.counts, p.running, time.Since(p.began))
 	if !p.terminal {
-		fmt.Fprintln(p.out, line)
+		display.Say(p.out, "%s\n", line)
 		return
 	}
-	fmt.Fprintf(p.out, "\r\x1b[K\x1b[?7l%s\x1b[?7h", line) // a wrapped line could not be erased
+	_, _ = io.WriteString(p.out, eraseLine+wrapOff+line+wrapOn) // a wrapped line could not be erased
 	p.drawn = true
 }
 
 // erase removes the counter. Call it with mu held.
 func (p *progress) erase() {
 	if p.drawn {
-		fmt.Fprint(p.out, "\r\x1b[K")
+		_, _ = io.WriteString(p.out, eraseLine)
 		p.drawn = false
 	}
 }
@@ -124,7 +131,7 @@ func (p *progress) report(j *job, stderr *spool, failure string) {
 	}
 	if failure != "" {
 		p.erase()
-		fmt.Fprintf(p.out, "line %d (%q) failed: %s\n", j.number, display.Truncate(j.line, maxShownLine), display.EscapeLine(failure))
+		display.Say(p.out, "line %d (%q) failed: %s\n", j.number, display.Truncate(j.line, maxShownLine), failure)
 	}
 }
 
@@ -170,6 +177,6 @@ func (l *lineEnder) Write(p []byte) (int, error) {
 
 func (l *lineEnder) end() {
 	if l.open {
-		fmt.Fprintln(l.out)
+		display.Say(l.out, "\n")
 	}
 }
