@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
 	"sync"
 	"time"
 
@@ -131,7 +132,7 @@ func (p *progress) report(j *job, stderr *spool, failure string) {
 	}
 	if failure != "" {
 		p.erase()
-		display.Say(p.out, "line %d (%q) failed: %s\n", j.number, display.Truncate(j.line, maxShownLine), failure)
+		display.Say(p.out, "line %d (%s) failed: %s\n", j.number, strconv.Quote(display.Truncate(j.line, maxShownLine)), failure)
 	}
 }
 

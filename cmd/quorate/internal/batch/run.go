@@ -56,13 +56,14 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	var helpers sync.WaitGroup
 	helpers.Go(func() { r.progress.follow(watching, ctx.Done()) })
 	stopJobs := make(chan struct{})
+	var fatal error // read after helpers.Wait
 	helpers.Go(func() {
 		defer close(stopJobs)
 		select {
 		case <-abort:
 		case <-watching.Done():
-		case err := <-b.node.Fatal(): // no result can be stored, so a drain would never end
-			stop(err)
+		case fatal = <-b.node.Fatal(): // no result can be stored, so a drain would never end
+			stop(fatal)
 		}
 	})
 	helpers.Go(func() {
@@ -78,7 +79,10 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	stop(err)
 	stopWatching()
 	helpers.Wait()
-	if cause := context.Cause(working); err == nil && ctx.Err() == nil && !errors.Is(cause, errFinished) {
+	switch cause := context.Cause(working); {
+	case fatal != nil: // other errors are only its effects
+		err = fmt.Errorf("cannot record jobs in %s: %w; fix that, and repeat the command", b.cfg.Dir, fatal)
+	case err == nil && ctx.Err() == nil && !errors.Is(cause, errFinished):
 		err = cause
 	}
 	return r.progress.end(), err
