@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -53,7 +54,7 @@ func (c *batchCmd) Run(interrupted context.Context, con console) (err error) {
 	} else if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, b.Close()) }()
+	defer func() { err = cmp.Or(b.Close(), err) }()
 
 	abort, stopListening := secondSignal()
 	counts, err := b.Run(ctx, abort)

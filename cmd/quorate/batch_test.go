@@ -136,3 +136,19 @@ func TestBatchStopsTheRunningJobAfterTheSecondCtrlC(t *testing.T) {
 	p.wantEnd(t, exitRefused, "out a\n")
 	wantShorterRepeat(t, dir, job, "a\nslow\nslow\nz\n")
 }
+
+func TestBatchNamesAFailedWriteAndResumes(t *testing.T) {
+	t.Parallel()
+	const batch = `seq 40 | quorate batch state 'head -c 16000 /dev/urandom' > /dev/null`
+	dir := t.TempDir()
+	for _, c := range []struct{ script, want string }{
+		{"ulimit -f 400; " + batch, "file too large"},
+		{batch, "40 of 40 completed ("},
+	} {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", c.script)
+		cmd.Dir = dir
+		if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), c.want) {
+			t.Fatalf("%s: got %v and %q, want %q", c.script, err, out, c.want)
+		}
+	}
+}

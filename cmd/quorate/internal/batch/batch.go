@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,6 +44,8 @@ type Batch struct {
 	list *list
 	dir  *os.File // holds the lock
 	node *node.Node
+
+	fatal error // the node's failure, if Run has received it
 }
 
 // Open reads the list from in, and finds the lines that have completed.
@@ -60,7 +63,7 @@ func Open(ctx context.Context, cfg Config, in io.Reader) (*Batch, error) {
 		return nil, errors.Join(err, b.dir.Close())
 	}
 	if err := b.recover(ctx); err != nil {
-		return nil, errors.Join(err, b.Close())
+		return nil, cmp.Or(b.Close(), err)
 	}
 	return b, nil
 }
@@ -161,5 +164,15 @@ func (b *Batch) unlessFinished(ctx context.Context, id string, err error) error 
 	return err
 }
 
-// Close stops the node and unlocks the directory.
-func (b *Batch) Close() error { return errors.Join(b.node.Close(), b.dir.Close()) }
+// Close stops the node and unlocks the directory. If the node has failed, it returns that cause of the other errors.
+func (b *Batch) Close() error {
+	err := errors.Join(b.node.Close(), b.dir.Close())
+	select {
+	case b.fatal = <-b.node.Fatal():
+	default:
+	}
+	if b.fatal != nil {
+		return fmt.Errorf("cannot record jobs in %s: %w; fix that, and repeat the command", b.cfg.Dir, b.fatal)
+	}
+	return err
+}

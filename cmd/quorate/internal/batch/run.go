@@ -56,14 +56,13 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	var helpers sync.WaitGroup
 	helpers.Go(func() { r.progress.follow(watching, ctx.Done()) })
 	stopJobs := make(chan struct{})
-	var fatal error // read after helpers.Wait
 	helpers.Go(func() {
 		defer close(stopJobs)
 		select {
 		case <-abort:
 		case <-watching.Done():
-		case fatal = <-b.node.Fatal(): // no result can be stored, so a drain would never end
-			stop(fatal)
+		case b.fatal = <-b.node.Fatal(): // no result can be stored, so a drain would never end
+			stop(b.fatal)
 		}
 	})
 	helpers.Go(func() {
@@ -79,10 +78,7 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	stop(err)
 	stopWatching()
 	helpers.Wait()
-	switch cause := context.Cause(working); {
-	case fatal != nil: // other errors are only its effects
-		err = fmt.Errorf("cannot record jobs in %s: %w; fix that, and repeat the command", b.cfg.Dir, fatal)
-	case err == nil && ctx.Err() == nil && !errors.Is(cause, errFinished):
+	if cause := context.Cause(working); err == nil && ctx.Err() == nil && !errors.Is(cause, errFinished) {
 		err = cause
 	}
 	return r.progress.end(), err
