@@ -242,7 +242,14 @@ type awaitedTask struct {
 // waitForAll waits for each submitted task in file order and returns the number that did not
 // complete.
 func (b *batcher) waitForAll(ctx context.Context) (incomplete int, err error) {
+	ahead := readAhead{client: b.cl}
 	for _, g := range b.awaited {
+		ahead.ids = append(ahead.ids, g.id)
+	}
+	for i, g := range b.awaited {
+		if ahead.skip(g.id) {
+			continue
+		}
 		done := explainTaskWait(ctx, b.cl, g.id)
 		t, err := b.cl.Wait(ctx, g.id)
 		done()
@@ -253,10 +260,10 @@ func (b *batcher) waitForAll(ctx context.Context) (incomplete int, err error) {
 			incomplete++
 			say(b.con.err, "line %d: task %s ended %s: %s\n", g.line, t.TaskID, t.State, t.LastError)
 		}
-		if b.json {
-			if err := json.NewEncoder(b.con.out).Encode(t); err != nil {
-				return incomplete, err
-			}
+		if !b.json {
+			ahead.after(ctx, i, &t)
+		} else if err := json.NewEncoder(b.con.out).Encode(t); err != nil {
+			return incomplete, err
 		}
 	}
 	if b.wait && !b.json {

@@ -163,7 +163,11 @@ func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl 
 		return err
 	}
 	incomplete := 0
-	for _, id := range ids {
+	ahead := readAhead{client: cl, ids: ids}
+	for i, id := range ids {
+		if ahead.skip(id) {
+			continue
+		}
 		t, err := awaitTask(ctx, cl, id)
 		if c.skipDeleted(con, &deleted, id, err) {
 			continue
@@ -176,6 +180,9 @@ func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl 
 		}
 		if err := c.print(con, &t); err != nil {
 			return err
+		}
+		if !c.JSON {
+			ahead.after(ctx, i, &t)
 		}
 	}
 	if !c.JSON {

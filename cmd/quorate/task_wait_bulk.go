@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
+)
+
+// Limits of reading ahead.
+const (
+	minReadAhead      = 16          // tasks that make a list cheaper than single reads
+	maxReadAhead      = 2000        // tasks in one window
+	maxReadAheadPages = 8           // bounds the cost of unrelated tasks
+	readAheadWait     = time.Second // for a window's last task; also the longest delay of a line of output
+)
+
+// readAhead saves most of the requests of waiting for many tasks in order.
+//
+// No route waits for several tasks, but tasks that were submitted together have adjacent creation times. After a
+// single read, it therefore lists the completed tasks that were created between that task and one further ahead.
+// The list is only a shortcut. A task that it lacks is read singly, so failures, deletions and errors are reported
+// as without it. If lists save little, as with slow jobs or scattered IDs, they become exponentially rarer.
+// A listed task lacks some fields, so a command that prints whole tasks cannot read ahead.
+type readAhead struct {
+	client *client.Client
+	ids    []string
+
+	completed map[string]bool // from the latest list; nil before the first
+	hits      int             // tasks taken from completed
+	nextList  int             // index in ids of the first task that may cause a list
+	backoff   int             // tasks between two lists that save little
+}
+
+// skip reports whether the task is known to have completed, so that it needs no read.
+func (r *readAhead) skip(id string) bool {
+	if r.completed[id] {
+		r.hits++
+	}
+	return r.completed[id]
+}
+
+// after may list the tasks that follow ids[i]. Call it with the result of each single read.
+func (r *readAhead) after(ctx context.Context, i int, t *api.Task) {
+	if !r.listIsDue(i) {
+		return
+	}
+	r.hits = 0
+	r.completed = map[string]bool{}
+	if r.list(ctx, t, r.ids[i+1:min(i+1+maxReadAhead, len(r.ids))]) != nil {
+		r.nextList = len(r.ids) // such as a token that may not list; single reads report any error that matters
+	}
+}
+
+// listIsDue decides whether to list the tasks after ids[i], and updates the backoff.
+func (r *readAhead) listIsDue(i int) bool {
+	remaining := r.ids[i+1:]
+	if i < r.nextList || len(remaining) < minReadAhead || r.completed[remaining[0]] {
+		return false
+	}
+	if r.completed == nil || r.hits >= minReadAhead {
+		r.backoff = 0
+	} else {
+		r.backoff = max(2*r.backoff, minReadAhead)
+	}
+	r.nextList = i + r.backoff
+	return true
+}
+
+// list adds the completed tasks that were created from first to the end of the window.
+func (r *readAhead) list(ctx context.Context, first *api.Task, window []string) error {
+	wait := readAheadWait // so that one list has many tasks, although they are still running
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*readAheadWait {
+		wait = 0 // report the finished tasks before the timeout
+	}
+	last, err := r.client.Task(ctx, window[len(window)-1], wait)
+	if err != nil || last.CreatedAt.Before(first.CreatedAt) {
+		return err
+	}
+	f := api.TaskFilter{FleetID: first.FleetID, States: []string{"completed"}, Newest: true, Limit: api.MaxPage,
+		Since: first.CreatedAt, Until: last.CreatedAt.Add(time.Millisecond)}
+	if first.Action == last.Action && first.Target == last.Target {
+		f.Action = first.Action
+		f.Target = first.Target
+	}
+	for range maxReadAheadPages {
+		page, err := r.client.Tasks(ctx, f)
+		if err != nil {
+			return err
+		}
+		for i := range page.Tasks {
+			r.completed[page.Tasks[i].TaskID] = page.Tasks[i].State == "completed"
+		}
+		if page.NextCursor == "" {
+			break
+		}
+		f.Cursor = page.NextCursor
+	}
+	return nil
+}
