@@ -16,6 +16,7 @@ bench: build
 # sdk compares the TypeScript and Python SDKs with BullMQ and Celery over five rounds;
 # it needs Node.js 24, redis-server, the npm registry, and micromamba or pip.
 # sites and sites-bytes compare a link with a NATS leaf node; sites-bytes needs DURATION=220s.
+# shell compares quorate batch with GNU parallel and xargs -P; it ignores DURATION.
 # DURATION: measured period per metric and round; use 30s for sustained load.
 # Peers that are not installed, such as redis-server, are skipped with a notice.
 #   make bench-peers WORKLOAD=raftstore PEERS=dragonboat JSON=1 DURATION=30s

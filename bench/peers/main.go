@@ -58,7 +58,7 @@ const (
 
 func run(ctx context.Context, args []string) error {
 	f := flag.NewFlagSet("bench-peers", flag.ContinueOnError)
-	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, fleet, backlog, baseline, embedded, raftstore, sched, durable, durable-replicated, durable-waiting, durable-keyed, sdk, sites, sites-bytes")
+	names := f.String("workload", "lifecycle", "comma-separated workloads: lifecycle, fleet, backlog, baseline, embedded, raftstore, sched, durable, durable-replicated, durable-waiting, durable-keyed, sdk, shell, sites, sites-bytes")
 	peers := f.String("peers", "", "comma-separated peers (default: all of the workload's peers that can run on this machine)")
 	asJSON := f.Bool("json", false, "print one JSON object per line")
 	before := f.String("compare", "", "compare this file of -json output with the one given as the only argument")

@@ -57,7 +57,7 @@ type Options struct {
 
 // workloads lists all workloads. Each is declared in its own file.
 var workloads = []Workload{lifecycleWorkload, fleetWorkload, backlogWorkload, baselineWorkload, embeddedWorkload, raftstoreWorkload, schedWorkload,
-	durableWorkload, replicatedWorkload, waitingWorkload, keyedWorkload, sdkWorkload, sitesWorkload, sitesBytesWorkload}
+	durableWorkload, replicatedWorkload, waitingWorkload, keyedWorkload, sdkWorkload, shellWorkload, sitesWorkload, sitesBytesWorkload}
 
 func findWorkload(name string) (Workload, error) {
 	names := make([]string, len(workloads))
