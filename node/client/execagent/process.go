@@ -238,10 +238,16 @@ func (c *capture) end() {
 // maxPipeBytes is the largest buffer that a command can give a pipe without privileges.
 const maxPipeBytes = 1 << 20
 
+// copyBuffers saves 64 KiB of garbage for each command.
+var copyBuffers = sync.Pool{New: func() any { return new([32 << 10]byte) }}
+
 // copyPipe copies until EOF or the pipe's deadline. It then reads once more, because a slow writer
 // leaves the end of the output in the pipe.
 func copyPipe(w io.Writer, r *os.File) {
-	if _, err := io.Copy(w, r); !errors.Is(err, os.ErrDeadlineExceeded) {
+	buffer := copyBuffers.Get().(*[32 << 10]byte)
+	defer copyBuffers.Put(buffer)
+	plain := struct{ io.Reader }{r} // a File would allocate its own buffer
+	if _, err := io.CopyBuffer(w, plain, buffer[:]); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return
 	}
 	_ = r.SetReadDeadline(time.Now().Add(pipeWait / 10)) // a process outside the group may keep the pipe open
