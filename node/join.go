@@ -19,10 +19,10 @@ import (
 )
 
 // joinLoop sends join requests until this node is a member, then leaves gateway mode.
-func (n *Node) joinLoop(id bootstrap.Identity) {
+func (n *Node) joinLoop(ctx context.Context, id bootstrap.Identity) {
 	last, began := "", time.Now()
-	for n.ctx.Err() == nil {
-		err := n.requestJoin(id)
+	for ctx.Err() == nil {
+		err := n.requestJoin(ctx, id)
 		if c := n.core.Load(); c != nil && c.Serving() {
 			n.gateway.Store(false)
 			c.registerAddrs(&n.advertised, Version())
@@ -33,6 +33,9 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 		}
 		if fatal := n.applicant(id).Fatal(err); fatal != nil {
 			n.fail(fatal)
+			return
+		}
+		if ctx.Err() != nil { // the node is closing, which is no reason to restart it
 			return
 		}
 		text := ""
@@ -53,7 +56,7 @@ func (n *Node) joinLoop(id bootstrap.Identity) {
 		case <-t.C:
 		case <-n.changed: // gossip may have found more members
 			t.Stop()
-		case <-n.ctx.Done():
+		case <-ctx.Done():
 			t.Stop()
 		}
 	}
@@ -66,7 +69,7 @@ func (n *Node) applicant(id bootstrap.Identity) *join.Applicant {
 
 // requestJoin sends a join request to each member in turn, and opens this node's store when one
 // accepts.
-func (n *Node) requestJoin(id bootstrap.Identity) error {
+func (n *Node) requestJoin(ctx context.Context, id bootstrap.Identity) error {
 	if n.replacedID() != 0 {
 		if err := n.cfg.repair.Permit(); err != nil {
 			return err
@@ -75,7 +78,7 @@ func (n *Node) requestJoin(id bootstrap.Identity) error {
 	told := n.advertised.Load()
 	j := api.JoinRequest{ClusterID: id.ClusterID.String(), RaftID: fmt.Sprintf("%016x", id.RaftID), NodeID: id.NodeID,
 		PeerAddr: told.peer, APIAddr: told.api, GossipAddr: told.gossip, Version: Version()}
-	response, err := n.applicant(id).Request(n.ctx, n.members(), j)
+	response, err := n.applicant(id).Request(ctx, n.members(), j)
 	if err != nil {
 		return err
 	}

@@ -68,10 +68,12 @@ type Node struct {
 	changed           chan struct{}          // capacity 1; signalled when gossip's member list changes
 	fatal             chan error             // capacity 1
 
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
-	closed sync.Once
+	startup startup
+	ctx     context.Context
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup
+	closed  sync.Once
+	stopped atomic.Bool // Close has stopped the core and the API
 }
 
 // Open starts a node and returns once it is listening. The node forms or joins a cluster in the
@@ -162,7 +164,7 @@ func (n *Node) open() (err error) {
 		c.start()
 		if n.id.Joined {
 			n.gateway.Store(true)
-			n.starting(func() { n.joinLoop(n.id) })
+			n.starting(func(ctx context.Context) { n.joinLoop(ctx, n.id) })
 		} else {
 			c.registerAddrs(&n.advertised, Version())
 		}
@@ -228,10 +230,10 @@ func (c *Config) inheritOwner() func() {
 }
 
 // form bootstraps a new cluster or joins an existing one.
-func (n *Node) form() {
-	out, err := n.bootstrapper.Run(n.ctx)
+func (n *Node) form(ctx context.Context) {
+	out, err := n.bootstrapper.Run(ctx)
 	if err != nil {
-		if n.ctx.Err() == nil {
+		if ctx.Err() == nil {
 			n.fail(fmt.Errorf("forming: %w", err))
 		}
 		return
@@ -241,7 +243,7 @@ func (n *Node) form() {
 		n.gateway.Store(true)
 		n.cfg.Logger.Info("joined an existing cluster as a gateway; requests are forwarded to its members", "layer", "L5", "cluster_id", id.ClusterID.String())
 		n.setMeta(id)
-		n.joinLoop(id)
+		n.joinLoop(ctx, id)
 		return
 	}
 	if err := n.join(id); err != nil {
@@ -318,6 +320,7 @@ const failedCloseTimeout = 20 * time.Second
 // Close drains and stops the node. It serves for up to 7 seconds while a load balancer that checks /readyz still sends
 // requests. It then lets proxied calls finish for up to Config.CallDrain and other HTTP requests for up to 3 seconds,
 // transfers leadership to other nodes, ends waits and streams with a retryable error, and flushes all data.
+// It may be called at any time, also before the node is ready. Afterwards, [Node.Submit] and the like return node_closed.
 // After a fatal error, it returns within 20 seconds. If it gives up, the directory stays locked until the process exits.
 func (n *Node) Close() (err error) {
 	n.closed.Do(func() {
@@ -341,6 +344,7 @@ func (n *Node) Close() (err error) {
 }
 
 func (n *Node) shutDown() error {
+	n.startup.stop() // n.core does not change after this
 	n.leaveBalancer()
 	errs := []error{n.embedded.close()}
 	n.embedded.roster.close()
@@ -357,6 +361,7 @@ func (n *Node) shutDown() error {
 	}
 	n.cancel()
 	n.closeAPI(ctx)
+	n.stopped.Store(true) // not earlier, because the API's clients need an error that lets them try another node
 	if g := n.gossip.Load(); g != nil {
 		_ = g.Leave(500 * time.Millisecond) // peers also detect the departure without it
 		errs = append(errs, g.Close())
@@ -430,6 +435,9 @@ func (n *Node) isMember() bool {
 
 // member returns the core, or an error that explains why the node is not a member.
 func (n *Node) member() (*core, error) {
+	if n.stopped.Load() {
+		return nil, problem.NodeClosed()
+	}
 	if c := n.core.Load(); c != nil && (!n.gateway.Load() || c.Serving()) {
 		if c.halted.Load() {
 			return nil, problem.From(raftstore.ErrStopped)
@@ -555,16 +563,6 @@ func (n *Node) drainCalls() {
 // loop runs fn in the background and restarts it after a panic.
 func (n *Node) loop(fn func()) {
 	n.wg.Go(func() { contain.Loop(n.ctx, n.cfg.Logger, "background loop", fn) })
-}
-
-// starting runs fn, which opens the replicas, in the background. A panic in fn stops the node, because
-// opening a replica applies its raft log and may have left the state partly updated.
-func (n *Node) starting(fn func()) {
-	n.wg.Go(func() {
-		if err := contain.Run(n.cfg.Logger, "startup", fn); err != nil {
-			n.fail(err)
-		}
-	})
 }
 
 func (n *Node) gossipPanicked(p any) { _ = contain.Report(n.cfg.Logger, "gossip", p) }

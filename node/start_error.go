@@ -93,6 +93,9 @@ func (n *Node) AwaitReady(ctx context.Context) error {
 	t := time.NewTicker(readyPoll)
 	defer t.Stop()
 	for {
+		if n.stopped.Load() && n.failure.Err() == nil { // a closed gateway still knows its members
+			return problem.NodeClosed()
+		}
 		gateway := n.Gateway()
 		if gateway == nil && n.Ready() == nil || slices.ContainsFunc(gateway, func(u string) bool { return u != "" }) {
 			return nil
