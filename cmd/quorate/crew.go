@@ -22,6 +22,7 @@ type crewCmd struct {
 	Show   crewShowCmd   `cmd:"" help:"Show a task's files, summary, flags, cost and failing test output."`
 	Accept crewAcceptCmd `cmd:"" help:"Send a held or failed task's change to the merge queue, without another turn."`
 	Close  crewCloseCmd  `cmd:"" help:"Finish a task without a merge, so that the tasks after it can start."`
+	Unlock crewUnlockCmd `cmd:"" help:"Unlock the target branch after a crew was killed."`
 }
 
 // crewFlags are the flags of every crew command.

@@ -28,6 +28,7 @@ type crewRunCmd struct {
 
 	NoCommitHooks     bool `help:"Commit without the repository's hooks. The pre-push hook still runs."`
 	AllowOutsideFiles bool `help:"Warn instead of refusing to start if the tests use files from your checkout or an installed copy. Changes to those files are merged untested."`
+	NoTargetLock      bool `help:"Let git check out or reset the target while an agent works. An agent can then merge into it untested."`
 
 	Agents        []string `placeholder:"NAME=SLOTS" help:"Agents and their numbers of parallel tasks: claude, codex, gemini, opencode, command, or a name from --acp. Default: one slot for --command and each --acp."`
 	Command       string   `placeholder:"CMD" help:"Shell command for the agent named command. It gets the prompt on standard input, in the worktree."`
@@ -112,7 +113,7 @@ func (c *crewRunCmd) Run(ctx context.Context, con console, cl *client.Client) er
 // config validates the flags.
 func (c *crewRunCmd) config(ctx context.Context, cl *client.Client) (cfg crew.Config, err error) {
 	cfg = crew.Config{Client: cl, Fleet: c.Fleet, Test: c.Test, Setup: c.Setup, Into: c.Into, UnpricedTurn: c.UnpricedTurn,
-		Silence: c.Silence, TestTimeout: c.TestTimeout, KeepRunning: c.KeepRunning, AllowOutsideFiles: c.AllowOutsideFiles}
+		Silence: c.Silence, TestTimeout: c.TestTimeout, KeepRunning: c.KeepRunning, AllowOutsideFiles: c.AllowOutsideFiles, NoTargetLock: c.NoTargetLock}
 	switch {
 	case runtime.GOOS == "windows":
 		return cfg, errors.New("a crew cannot run on Windows; use WSL")

@@ -54,6 +54,7 @@ var examples = map[string][]string{
 	"crew show":   {"quorate crew show TASK"},
 	"crew accept": {"quorate crew accept TASK"},
 	"crew close":  {"quorate crew close TASK"},
+	"crew unlock": {"quorate crew unlock"},
 	"crew reply":  {`quorate crew reply "$TASK" "Use euros"`},
 
 	"task list":  {"quorate task list --state awaiting_approval", "quorate task list --dead-letters --by-cause", "quorate task list --capability shop:order --by-revision", "quorate task list --last 10", "quorate task list --customer cus_81 --no-parent --last 20"},

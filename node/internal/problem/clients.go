@@ -136,6 +136,11 @@ var (
 		noHint:  "The detail gives the task's outcome.",
 	})
 	_ = declare(entry{
+		code: "target_locked", status: 409, layer: 5, retry: api.RetryLater, local: true,
+		meaning: "`quorate crew unlock` found that an active run has locked its target branch.",
+		hint:    "wait until no agent of that run is working, or stop the run with Ctrl-C",
+	})
+	_ = declare(entry{
 		code: "not_accepted", status: 409, layer: 4, retry: api.RetryNo, local: true,
 		meaning: "A handoff that the command waited for was not accepted.",
 		noHint:  "The detail gives the handoff's outcome.",

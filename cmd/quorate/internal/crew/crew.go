@@ -61,6 +61,7 @@ type Config struct {
 	KeepRunning        bool          // wait for new tasks and replies
 
 	AllowOutsideFiles bool // only warn if the tests use the checkout or an installed copy
+	NoTargetLock      bool // let git check out the target during turns
 
 	Out io.Writer
 
@@ -76,6 +77,9 @@ type runner struct {
 	budget *budget
 	merge  *durable.Declared[mergeRequest, mergeResult]
 	gate   *durable.Declared[backlog.Input, json.RawMessage]
+
+	targetLock *repo.TargetLock // nil with a remote or NoTargetLock
+	bypasses   bypasses
 
 	started       time.Time
 	rechecked     time.Time // when watch last checked the suspended tasks against git
@@ -110,6 +114,9 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 	defer r.abort(nil)
 	r.working, r.halt = context.WithCancelCause(r.alive)
 	defer context.AfterFunc(ctx, func() { r.abort(errInterrupted) })()
+	if err := r.unlockTargets(ctx); err != nil {
+		return nil, err
+	}
 	unlock, err := r.lockHome()
 	if err != nil {
 		return nil, err
@@ -124,6 +131,7 @@ func Run(ctx context.Context, cfg Config) ([]backlog.Item, error) {
 		defer time.AfterFunc(time.Until(r.Until), func() { r.halt(fmt.Errorf("it is %s (--until)", r.Until.Format("15:04"))) }).Stop()
 	}
 	err = r.serve()
+	r.reportBypasses(context.WithoutCancel(ctx))
 	after, listErr := board.Tasks(context.WithoutCancel(ctx), r.Client, r.Fleet, r.Backlog)
 	if err == nil {
 		err = r.budget.finish()

@@ -91,6 +91,8 @@
 //   - Only a tested commit reaches the target, and only a merge completes a task. Run
 //     TestFailingTestsFailTheTaskAndKeepItsWork, TestTargetThatMovesDuringTheTestsIsTestedAgain,
 //     TestOnlyAMergeCompletesATask.
+//   - An agent cannot check out the target, and a move outside the merge queue is reported. Run
+//     TestAgentCannotMergeIntoTheTarget, TestReportNamesCommitsThatBypassedTheQueue.
 //   - A conflict returns to its conversation, and the user's checkout is unchanged. Run
 //     TestConflictReturnsToItsConversation.
 //   - Tasks that share a file pay for one conflict each. Run TestSharedFileCostsOneConflictForEachTask.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/cmd/quorate/internal/crew/board"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/inspect"
 	"github.com/quorate/quorate/cmd/quorate/internal/crew/repo"
 	"github.com/quorate/quorate/node/api"
@@ -132,7 +133,8 @@ func (j *job) suspect() bool {
 
 // hold asks a person about the change's flags.
 func (j *job) hold(ctx context.Context) error {
-	lines := []string{"The change is held:"}
+	tip, _ := j.Repo.Tip(ctx, j.Config.Into) // the question must be asked even while the remote is down
+	lines := []string{board.HoldHeading(j.Config.Into, j.Repo.OnTarget(ctx, j.change(), tip))}
 	for _, f := range j.Change.Flags {
 		lines = append(lines, "- "+strings.TrimPrefix(f.Path+": "+f.Detail, ": "))
 	}

@@ -49,7 +49,7 @@ func (r *runner) testBase(ctx context.Context, tree *repo.Tree, base string) err
 	}
 	if res.failure != "" {
 		failure := describeFailure(r.keepOutput(ctx, nil, res.failure, ""))
-		return fmt.Errorf("the base %.12s does not pass the tests, so no task was started. The tests ran in a new worktree, without your uncommitted and ignored files; use --setup or .worktreeinclude for those.\n%s", base, expandTabs(failure))
+		return fmt.Errorf("the base %.12s does not pass the tests, so no task was started. The tests ran in a new worktree, without your uncommitted and ignored files; use --setup or .worktreeinclude for those. Submodules need --setup 'git submodule update --init --recursive'.\n%s", base, expandTabs(failure))
 	}
 	editable := p.SharedInstall()
 	found, err := r.runProbe(ctx, p, tree, base, 2*time.Since(began)+probeSlack)

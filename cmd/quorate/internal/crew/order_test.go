@@ -133,7 +133,7 @@ func TestEndlessConflictsNeedAPerson(t *testing.T) {
 	f := newFixture(t)
 	a := f.agent("a", 1, func(_ context.Context, turn driver.Turn) driver.Outcome {
 		f.sh(turn.Dir, "echo mine > shared")
-		f.sh(f.root, "git rev-parse HEAD > shared; git commit -qam theirs; git branch -f night")
+		f.sh(f.root, "git rev-parse HEAD > shared; git commit -qam theirs; git update-ref refs/heads/night HEAD")
 		return finish("Done.", 0)
 	})
 	id := f.add("task")

@@ -84,6 +84,10 @@ func (r *runner) preflight(ctx context.Context) (tasks []api.Task, err error) {
 			return nil, err
 		}
 	}
+	if r.Repo.Remote == "" && !r.NoTargetLock {
+		r.targetLock = r.Repo.TargetLock(r.home, r.Into)
+	}
+	r.bypasses.tip = base
 	return tasks, r.budget.begin()
 }
 

@@ -159,7 +159,7 @@ func (r *runner) tryMerge(ctx context.Context, tree *repo.Tree, in mergeRequest,
 	if _, err := r.Client.Renew(ctx, a.ID, api.Claim{AgentID: a.AgentID, Epoch: a.Epoch}); err != nil {
 		return mergeResult{}, err
 	}
-	if moved, err := tree.Move(ctx, in.Into, tip, commit); !moved {
+	if moved, err := r.moveTarget(ctx, tree, tip, commit); !moved {
 		return hookFailure(cmp.Or(err, errTargetMoved))
 	}
 	if ctx.Err() != nil {

@@ -194,7 +194,7 @@ func TestUnnormalizedFileIsNeitherAChangeNorAnObstacle(t *testing.T) {
 func TestFailingBasePausesTheRun(t *testing.T) {
 	for name, c := range map[string]struct{ fault, repair string }{
 		"outage":          {"git tag down", "git tag -d down"},
-		"external update": {"git branch -f night other", "git branch -f night main"},
+		"external update": {"git update-ref refs/heads/night other", "git branch -f night main"},
 		"hook":            {"git tag unlicensed", "git tag -d unlicensed"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -114,7 +114,7 @@ func (j *job) advanceTarget(ctx context.Context, tip, head string) (rejected boo
 	if res, err := j.test(ctx, tree, head, j.attempt); err != nil || res.failure != "" {
 		return true, err
 	}
-	moved, err := tree.Move(ctx, into, tip, head)
+	moved, err := j.moveTarget(ctx, tree, tip, head)
 	if repo.RejectedBy(err) != "" {
 		j.note("%s cannot advance: %v", into, err)
 		return true, nil

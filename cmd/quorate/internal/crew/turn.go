@@ -55,6 +55,11 @@ func (j *job) turn(ctx context.Context, a *account, t driver.Turn) (out driver.O
 	}
 	m := &meter{job: j, review: t.Review, before: j.Cost, stop: stop, news: make(chan struct{}, 1), state: j.State}
 	defer func() { j.budget.end(j.attempt.ID, m.before, j.Cost, &a.Agent) }()
+	endGuard, err := j.guardTarget(ctx)
+	if err != nil {
+		return out, err
+	}
+	defer endGuard()
 	idle := func() bool { return !m.active }
 	if !a.Metered { // it may work without reporting a tool call
 		before, beforeErr := j.tree.Status(ctx)

@@ -35,6 +35,7 @@ func (r *Record) Items(ctx context.Context, tasks []api.Task) []backlog.Item {
 	items := Items(tasks)
 	for i := range items {
 		it := &items[i]
+		r.correctHold(ctx, it, &tasks[i])
 		if r.repo == nil || it.Status != backlog.Merged || it.Commit == "" {
 			continue
 		}
@@ -58,6 +59,29 @@ func (r *Record) Items(ctx context.Context, tasks []api.Task) []backlog.Item {
 		}
 	}
 	return items
+}
+
+const heldHeading = "The change is held:"
+
+// HoldHeading returns the first line of the question about a change's flags. onTarget names those of the
+// change's commits that the target already has, and which therefore cannot be held.
+func HoldHeading(target, onTarget string) string {
+	if onTarget == "" {
+		return heldHeading
+	}
+	return fmt.Sprintf("The change has flags, but these of its commits are already on %s: %s", target, onTarget)
+}
+
+// correctHold replaces the heading of a held change whose commits have since reached a local target.
+func (r *Record) correctHold(ctx context.Context, it *backlog.Item, t *api.Task) {
+	flags, held := strings.CutPrefix(it.Detail, heldHeading)
+	if !held || r.repo == nil {
+		return
+	}
+	s := backlog.StateOf(t)
+	if tip, _ := r.repo.Tip(ctx, s.Into); tip != "" { // without the target, the question stays as it was asked
+		it.Detail = HoldHeading(s.Into, r.repo.OnTarget(ctx, repo.Work{Commit: s.Commit, Base: s.Base}, tip)) + flags
+	}
 }
 
 // PrintNextStep prints the command that merges each target whose work the checkout lacks.

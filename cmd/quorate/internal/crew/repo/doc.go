@@ -6,6 +6,7 @@
 //   - A worktree is reset only after its changes are on a branch. A branch is deleted only after
 //     its work was merged.
 //   - The target moves only by compare-and-swap, to a commit that has passed the tests.
+//   - While an agent runs, git refuses to check out a local target; see target_lock.go.
 //   - A worktree is an ordinary one, except that an agent has its own stash; see stash.go.
 //
 // # The target

@@ -137,14 +137,14 @@ func (r *Repo) Contains(ctx context.Context, commit, ancestor string) bool {
 }
 
 // checkedOut returns the working tree in which branch is checked out, or the git directory in which it is
-// being rebased or bisected, or "".
+// being rebased or bisected, or "". A TargetLock does not count.
 func (r *Repo) checkedOut(ctx context.Context, branch string) (dir string, err error) {
 	defer r.lockWorktrees()()
 	out, err := r.git(ctx, "worktree", "list", "--porcelain")
 	for line := range strings.SplitSeq(out, "\n") {
 		if path, ok := strings.CutPrefix(line, "worktree "); ok {
 			dir = path
-		} else if line == "branch "+heads+branch {
+		} else if line == "branch "+heads+branch && !isLockTree(dir) {
 			return dir, nil
 		}
 	}
