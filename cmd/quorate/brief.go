@@ -37,6 +37,7 @@ func printBriefTask(w io.Writer, t *api.Task) {
 	}
 	row("task", t.TaskID)
 	row("state", t.State)
+	row("label", taskLabel(t))
 	if t.State != "completed" {
 		row("cause", api.ErrorCause(t.LastError))
 		row("progress", short(string(t.Progress), 200))

@@ -37,6 +37,19 @@ func TestBriefTaskHasItsResult(t *testing.T) {
 	}
 }
 
+func TestBriefTaskHasItsLabel(t *testing.T) {
+	for want, spec := range map[string]api.TaskSpec{
+		`"a & b.png"`: {Input: []byte(`"a \u0026 b.png"`), IdempotencyKey: "key"},
+		`one\x1b[2J`:  {Description: "one\x1b[2J", Input: []byte("1")},
+	} {
+		var out strings.Builder
+		printBriefTask(&out, &api.Task{TaskSpec: spec})
+		if !strings.Contains(out.String(), "label       "+want+"\n") {
+			t.Errorf("got %q, want the label %s", &out, want)
+		}
+	}
+}
+
 func TestOverviewDescribesEveryCommand(t *testing.T) {
 	app := newGrammar(t, nil).Model.Node
 	help := helpOf(t, "")

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/cmd/quorate/internal/taskfile"
@@ -168,6 +169,7 @@ type batcher struct {
 	accepted, replayed, rejected int
 	wait                         bool
 	awaited                      []awaitedTask // tasks to wait for, with --wait
+	pauses                       []string      // that were printed
 }
 
 // submitted returns the number of tasks that the cluster has accepted or rejected.
@@ -326,6 +328,10 @@ func (b *batcher) recordVerdicts(vs []api.SubmitVerdict) error {
 			b.replayed++
 		default:
 			b.accepted++
+		}
+		if v.Paused != "" && !slices.Contains(b.pauses, v.Paused) {
+			b.pauses = append(b.pauses, v.Paused)
+			warnOfPause(b.con, v.Paused)
 		}
 		waits := b.wait && v.Error == nil
 		if waits {

@@ -89,7 +89,7 @@ func printTasks(w io.Writer, tasks []api.Task, inbox, keys bool) {
 		if inbox {
 			return append(row, approvalColumns(&t)...)
 		}
-		return append(row, short(string(t.Progress), 40), listedDescription(&t, 60))
+		return append(row, short(string(t.Progress), 40), cmp.Or(listedDescription(&t, 60), taskLabel(&t)))
 	})
 }
 

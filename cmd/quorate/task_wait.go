@@ -210,11 +210,16 @@ func (c *taskWaitCmd) print(con console, t *api.Task) error {
 
 // labelTask returns a task's ID and the text that tells it from the others in a batch.
 func labelTask(t *api.Task) string {
-	name := cmp.Or(t.Description, unescapeHTML(unindent(t.Input)), t.IdempotencyKey)
-	if name == "" {
+	label := taskLabel(t)
+	if label == "" {
 		return t.TaskID
 	}
-	return t.TaskID + " (" + short(name, 60) + ")"
+	return t.TaskID + " (" + label + ")"
+}
+
+// taskLabel returns the start of a task's description, or else of its input or key, as one escaped line.
+func taskLabel(t *api.Task) string {
+	return short(cmp.Or(t.Description, unescapeHTML(unindent(t.Input)), t.IdempotencyKey), 60)
 }
 
 // unescapeHTML undoes the escapes that encoding/json writes for HTML. An escaped backslash begins no escape.

@@ -95,6 +95,7 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	if err != nil {
 		return err
 	}
+	warnOfPause(con, v.Paused)
 	if !c.Wait {
 		if c.JSON {
 			return printJSON(con.out, v)
@@ -103,6 +104,13 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		return nil
 	}
 	return showOutcome(ctx, con, cl, v.TaskID, c.JSON, c.detailFlag)
+}
+
+// warnOfPause prints the pause that a submission's verdict names, if any.
+func warnOfPause(con console, pause string) {
+	if pause != "" {
+		say(con.err, "warning: %s; its tasks wait until it is resumed (see `quorate pause --list`)\n", shownLine(pause))
+	}
 }
 
 // showOutcome waits for a task and prints it. It returns an error unless the task completes.
@@ -206,7 +214,7 @@ type taskGetCmd struct {
 }
 
 func (*taskGetCmd) Help() string {
-	return `At a terminal, it shows the state and the result; --all adds the input, key, steps and other fields. A task that awaits approval is always shown whole.`
+	return `At a terminal, it shows the state, a label and the result; --all adds the whole input, key, steps and other fields. A task that awaits approval is always shown whole.`
 }
 
 func (c *taskGetCmd) Run(ctx context.Context, con console, cl *client.Client) error {

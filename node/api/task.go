@@ -109,6 +109,7 @@ type SubmitVerdict struct {
 	TaskID   string `json:"task_id,omitempty"`
 	State    string `json:"state,omitempty" schema:"TaskState"`
 	Replayed bool   `json:"idempotent_replayed,omitempty"`
+	Paused   string `json:"paused,omitempty" doc:"Describes a pause of the cluster, or of the task's fleet or capability"`
 	Error    *Error `json:"error,omitempty"`
 }
 

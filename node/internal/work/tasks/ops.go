@@ -64,7 +64,9 @@ type logInput struct {
 var (
 	SubmitOp = ops.Declare(Ops, "submit", "POST /v1/tasks", "Submit a task, an array of tasks, or NDJSON. A single task returns 201, or 200 with Idempotent-Replayed if its key was already used. A batch returns 200 with one verdict per task, in order.",
 		ops.Submit, ops.Checked(scopeBatch), func(n *Tasks, ctx context.Context, in Batch[api.TaskSpec]) ([]api.SubmitVerdict, error) {
-			return n.Submit(ops.As(ctx, in.By), in.Items)
+			verdicts, err := n.Submit(ops.As(ctx, in.By), in.Items)
+			n.notePauses(in.Items, verdicts)
+			return verdicts, err
 		}, ops.Custom[api.TaskSpec, SubmitAnswer], ops.Limit(ops.Lines))
 	ListOp = ops.Declare(Ops, "list_tasks", "GET /v1/tasks", "List tasks by shard and age. With newest=true, page through them newest first; with last=N, get the N newest in one page. Every filter must match. since and until bound created_at; finished_since and finished_until bound completed_at. key finds an idempotency key in any fleet, idempotency_key in one. id is a task ID or its last six characters. name is an ID, key, capability, session or agent; search is a name if a task has it, and otherwise text. text (in the error or description), error and cause (the exact innermost error) may return short pages, so follow next_cursor.",
 		ops.View, ops.Checked(scopeList), (*Tasks).visibleTasks, ops.StaleReads)

@@ -1,6 +1,7 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -27,6 +28,20 @@ func (n *Tasks) SubmitWithin(ctx context.Context, specs []api.TaskSpec, envelope
 	p := placement{tasks: n, given: specs, envelope: envelope, keyless: n.anyShard()}
 	err := p.place(ctx, completed)
 	return p.verdicts, err
+}
+
+// notePauses tells the submitter which accepted tasks cannot start, and so saves it a second request.
+func (n *Tasks) notePauses(specs []api.TaskSpec, verdicts []api.SubmitVerdict) {
+	if !n.rules.Fleets.HasPauses() {
+		return
+	}
+	for i := range verdicts {
+		s := &specs[i]
+		p := n.rules.Fleets.PauseOf(&task.Brief{Fleet: cmp.Or(s.FleetID, api.DefaultFleet), Capability: s.Action + ":" + s.Target})
+		if p != nil && verdicts[i].Error == nil {
+			verdicts[i].Paused = p.Describe()
+		}
+	}
 }
 
 // ApplyDeclaration completes a task of a fleet with the options that its handler has declared. It is idempotent, and sets
