@@ -20,7 +20,9 @@ func TestSlowWriterGetsTheWholeOutput(t *testing.T) {
 		}
 		got += len(p)
 	})
-	if err := Supervise(t.Context(), cmd, time.Second); err != nil || got != size {
+	var supervisor Supervisor
+	defer supervisor.Close()
+	if err := supervisor.Run(t.Context(), cmd, time.Second); err != nil || got != size {
 		t.Errorf("got %d bytes and error %v, want %d bytes", got, err, size)
 	}
 }

@@ -36,6 +36,8 @@ type run struct {
 	stop     context.CancelCauseFunc
 	watchers sync.WaitGroup
 	reported sync.Map // the IDs of tasks whose failure the worker has printed
+
+	supervisor execagent.Supervisor
 }
 
 var errFinished = errors.New("all jobs have finished")
@@ -52,6 +54,7 @@ func (b *Batch) Run(ctx context.Context, abort <-chan struct{}) (Counts, error) 
 	defer stop(nil)
 	r := &run{Batch: b, stop: stop, slots: make(chan struct{}, b.cfg.Max+queueAhead),
 		progress: &progress{out: b.cfg.Stderr, terminal: b.cfg.Terminal, counts: counts, began: time.Now()}}
+	defer r.supervisor.Close()
 	watching, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	var helpers sync.WaitGroup
 	helpers.Go(func() { r.progress.follow(watching, ctx.Done()) })
@@ -151,7 +154,7 @@ func (r *run) perform(ctx context.Context, t *client.Task) api.Settlement {
 	cmd.Stdout = stdout
 	cmd.Stderr = stderr
 	r.progress.countRunning(1)
-	err := execagent.Supervise(ctx, cmd, stopGrace)
+	err := r.supervisor.Run(ctx, cmd, stopGrace)
 	r.progress.countRunning(-1)
 	if err != nil && ctx.Err() != nil {
 		r.progress.report(j, stderr, "")
