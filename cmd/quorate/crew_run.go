@@ -62,8 +62,7 @@ cases:
   - The tests use a tracked file from your checkout, as through PATH or an
     editable install. To find out, the run breaks files in a worktree and tests
     again. A file that --test names by its full path only causes a warning.
-  - A rehearsed commit fails, or its push to a temporary crew-task/check-*
-    branch.
+  - A rehearsed commit fails, or its push to a temporary crew-task/check-*.
   - Another run merges the same backlog somewhere else.
 
 The run exits when every task is finished or needs you, with code 1 if a task
