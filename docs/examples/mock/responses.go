@@ -17,7 +17,7 @@ const (
 )
 
 // A model streams a report in the format of OpenAI's Responses API. While it is paused, each report stops after its
-// opening, which leaves time to kill a process. A report on the topic "Failure" fails there.
+// opening, which leaves time to kill a process. A report on the topic "Failure" ends there.
 type model struct {
 	paused atomic.Bool
 	calls  atomic.Int64
@@ -51,7 +51,7 @@ func (m *model) stream(w http.ResponseWriter, r *http.Request) {
 	}
 	write(fmt.Sprintf(reportOpening, in.Input))
 	if in.Input == "Failure" {
-		send("response.failed", "response", map[string]any{"object": "response", "status": "failed", "model": in.Model})
+		send("response.incomplete", "response", map[string]any{"object": "response", "status": "incomplete", "model": in.Model})
 		return
 	}
 	for m.paused.Load() && r.Context().Err() == nil {

@@ -54,6 +54,6 @@ def relay(db: sqlite3.Connection) -> None:
                 report.submit(Order(customer, topic), key=f"order/{order_id}", customer=customer)
                 db.execute("DELETE FROM outbox WHERE order_id = ?", (order_id,))
             except quorate.QuorateError as error:
-                if error.retry != "no":
-                    raise  # the next call submits it again
+                if error.retry != "no" or error.status in (401, 403):
+                    raise  # not this order's fault, so the next call submits it again
                 db.execute("UPDATE outbox SET error = ? WHERE order_id = ?", (str(error), order_id))

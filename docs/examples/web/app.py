@@ -36,7 +36,7 @@ class Order:
 
 
 def start_payment(notify_url: str, t: quorate.Context) -> None:
-    response = provider.post("/payments", json={"key": t.key, "cents": PRICE_CENTS, "notify_url": notify_url})
+    response = provider.post("/payments", json={"key": t.id, "cents": PRICE_CENTS, "notify_url": notify_url})
     t.publish(stage="paying", checkout_url=response.raise_for_status().json()["checkout_url"])
 
 
@@ -57,8 +57,9 @@ def write(t: quorate.Context, topic: str) -> Iterator[str]:
             for event in events:
                 if event.type == "response.output_text.delta":
                     yield event.delta
-                elif event.type in ("response.failed", "error"):
-                    raise quorate.PermanentError("the model failed")
+                elif event.type == "response.completed":
+                    return
+        raise quorate.PermanentError("the model did not finish")
     except openai.RateLimitError as error:
         if error.code == "budget_spent":  # refund now, instead of waiting for next month's budget
             raise quorate.PermanentError(LIMIT_REACHED) from error
@@ -74,18 +75,18 @@ def deliver(key: str, email: str, text: str) -> None:
 
 @app.task("order:report", lease="10s")  # a short lease, so that a crashed worker's runs resume soon
 def report(t: quorate.Context, order: Order) -> None:
-    t.undo("payment", refund, t.key)  # runs if anything below fails, or the run is cancelled
+    t.undo("payment", refund, t.id)  # runs if anything below fails, or the run is cancelled
     events = t.callback("payment", start_payment, t)
     status = "pending"
     while status == "pending":
         t.signal(events, timeout="1h")
-        status = t.step("confirm", payment_status, t.key)  # a callback proves nothing, so ask the provider
+        status = t.step("confirm", payment_status, t.id)  # a callback proves nothing, so ask the provider
     if status != "paid":
         raise quorate.PermanentError("the payment was declined")
     t.publish(stage="writing")
     text = t.stream("write", write, t, order.topic)
     t.publish(stage="delivering")
-    t.step("deliver", deliver, t.key, order.email, text)
+    t.step("deliver", deliver, t.id, order.email, text)
 
 
 # ---- The web server

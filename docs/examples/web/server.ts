@@ -28,7 +28,7 @@ async function provider<T>(method: string, path: string, body?: object): Promise
 }
 
 async function startPayment(notifyUrl: string, t: Context): Promise<void> {
-  const payment = await provider<{ checkout_url: string }>("POST", "/payments", { key: t.key, cents: priceCents, notify_url: notifyUrl });
+  const payment = await provider<{ checkout_url: string }>("POST", "/payments", { key: t.id, cents: priceCents, notify_url: notifyUrl });
   await t.publish({ stage: "paying", checkout_url: payment.checkout_url });
 }
 
@@ -46,8 +46,9 @@ async function* write(t: Context, topic: string): AsyncGenerator<string> {
   try {
     for await (const event of await client.responses.create({ model: "gpt-5", input: topic, max_output_tokens: 500, stream: true })) {
       if (event.type === "response.output_text.delta") yield event.delta;
-      if (event.type === "response.failed" || event.type === "error") throw new PermanentError("the model failed");
+      if (event.type === "response.completed") return;
     }
+    throw new PermanentError("the model did not finish");
   } catch (error) {
     // Refund now, instead of waiting for next month's budget.
     if (error instanceof OpenAI.RateLimitError && error.code === "budget_spent") throw new PermanentError(limitReached);
@@ -60,18 +61,18 @@ async function deliver(key: string, email: string, text: string): Promise<void> 
 }
 
 const report = app.task("order:report", async (t, order: Order) => {
-  await t.undo("payment", refund, t.key); // runs if anything below fails, or the run is cancelled
+  await t.undo("payment", refund, t.id); // runs if anything below fails, or the run is cancelled
   const events = await t.callback("payment", (url) => startPayment(url, t));
   let status = "pending";
   while (status === "pending") {
     await t.signal(events, { timeout: "1h" });
-    status = await t.step("confirm", () => paymentStatus(t.key), { identity: t.key }); // a callback proves nothing, so ask the provider
+    status = await t.step("confirm", () => paymentStatus(t.id), { identity: t.id }); // a callback proves nothing, so ask the provider
   }
   if (status !== "paid") throw new PermanentError("the payment was declined");
   await t.publish({ stage: "writing" });
   const text = await t.stream("write", () => write(t, order.topic));
   await t.publish({ stage: "delivering" });
-  await t.step("deliver", () => deliver(t.key, order.email, text));
+  await t.step("deliver", () => deliver(t.id, order.email, text));
 }, { lease: "10s" }); // a short lease, so that a crashed worker's runs resume soon
 
 // ---- The web server

@@ -2,7 +2,6 @@ package execagent
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -245,7 +244,10 @@ func (a *Agent) environ(t api.Lease) []string {
 	env := append(os.Environ(), "QUORATE_TASK_ID="+t.TaskID, "QUORATE_EPOCH="+strconv.FormatUint(t.Epoch, 10),
 		"QUORATE_ACTION="+t.Action, "QUORATE_TARGET="+t.Target, "QUORATE_ATTEMPT="+strconv.Itoa(t.Attempt),
 		"QUORATE_IDEMPOTENCY_KEY="+t.IdempotencyKey, "QUORATE_AGENT_ID="+a.cfg.Manifest.AgentID, "QUORATE_FLEET_ID="+t.FleetID,
-		"QUORATE_AFFINITY="+t.Affinity, "QUORATE_CUSTOMER="+cmp.Or(t.Customer, os.Getenv("QUORATE_CUSTOMER")))
+		"QUORATE_AFFINITY="+t.Affinity)
+	if t.Customer != "" {
+		env = append(env, "QUORATE_CUSTOMER="+t.Customer)
+	}
 	env = withInput(env, t.Input)
 	if a.cfg.Env != nil {
 		env = append(env, a.cfg.Env(t)...)

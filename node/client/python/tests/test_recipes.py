@@ -63,9 +63,9 @@ class Recipes(unittest.TestCase):
 
     def test_an_outbox_keeps_its_orders_through_an_outage(self):
         self.place("a")
-        outage = quorate.UnavailableError({"code": "no_leader", "retry": "same_key"})
-        with mock.patch.object(self.recipes.report, "submit", side_effect=outage):
-            self.assertRaises(quorate.UnavailableError, self.recipes.relay, self.db)
+        for problem in ({"code": "no_leader", "retry": "later"}, {"code": "token_missing", "retry": "no", "status": 401}):
+            with mock.patch.object(self.recipes.report, "submit", side_effect=quorate.QuorateError(problem)):
+                self.assertRaises(quorate.QuorateError, self.recipes.relay, self.db)
         self.recipes.relay(self.db)
         self.assertEqual(self.runs(), 1)
 

@@ -32,12 +32,12 @@ var shopServers = []shopServer{
 	{"python", "app.py", "143", [][2]string{
 		{`lease="10s"`, `lease="10s", revision=1`},
 		{`    t.publish(stage="delivering")`, `    if t.revision >= 1:
-        t.step("archive", deliver, t.key + "/copy", "archive@example.com", text)
+        t.step("archive", deliver, t.id + "/copy", "archive@example.com", text)
     t.publish(stage="delivering")`},
 	}},
 	{"typescript", "server.ts", "0", [][2]string{
 		{`lease: "10s"`, `lease: "10s", revision: 1`},
-		{`  await t.publish({ stage: "delivering" });`, `  if (t.revision >= 1) await t.step("archive", () => deliver(t.key + "/copy", "archive@example.com", text));
+		{`  await t.publish({ stage: "delivering" });`, `  if (t.revision >= 1) await t.step("archive", () => deliver(t.id + "/copy", "archive@example.com", text));
   await t.publish({ stage: "delivering" });`},
 	}},
 }
