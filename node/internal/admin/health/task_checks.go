@@ -75,8 +75,11 @@ func (n *Health) checkFleetTasks(fleet string, a *attention, deadLetterCause str
 		if n.fleets.IsClosed(fleet) {
 			flags += in
 		}
-		warn(route.LayerExecution, "execution", a.WithoutAgent, "start a capable agent: quorate agent run --id NAME"+flags+" -- COMMAND",
-			"cannot start: no healthy agent can do "+strings.Join(a.Capabilities, ", "))
+		hint := "start a capable agent: quorate agent run --id NAME" + flags + " -- COMMAND"
+		if n.needsDedicatedAgents(fleet) {
+			hint = dedicatedHint + "; or " + hint
+		}
+		warn(route.LayerExecution, "execution", a.WithoutAgent, hint, "cannot start: no healthy agent can do "+strings.Join(a.Capabilities, ", "))
 	}
 	warn(route.LayerCoordination, "waiting tasks", a.Overdue, "add agents, or find the cause with quorate task why "+a.OverdueTask,
 		fmt.Sprintf("waited more than %.0f minutes for an agent", longWait.Minutes()))

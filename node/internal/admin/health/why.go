@@ -235,6 +235,14 @@ func (n *Health) whyInLane(w *api.Why, id ledger.TaskID) {
 	}
 }
 
+const dedicatedHint = `an agent of a pool needs "dedicated": true in its manifest, as well as the pool's fleet_id`
+
+// needsDedicatedAgents reports whether a fleet has pools, but gives no task to a shared agent that names one of them.
+func (n *Health) needsDedicatedAgents(fleet string) bool {
+	f := n.fleets.Of(fleet)
+	return f != nil && len(f.Pools) > 0 && n.fleets.IsClosed(fleet)
+}
+
 // whyWaiting explains why a ready task is not assigned.
 func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
 	approved := func(a *control.Agent) bool {
@@ -272,6 +280,9 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 	if well == 0 {
 		if n.fleets.IsClosed(fleet) {
 			details = append(details, "fleet "+fleet+" is closed, so only its own agents and those of its pools receive its tasks")
+		}
+		if n.needsDedicatedAgents(fleet) {
+			details = append(details, dedicatedHint)
 		}
 		return fmt.Sprintf("waits: no worker can do %s%s", capability, states(could)), details
 	}
