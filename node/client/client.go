@@ -179,6 +179,15 @@ func encode(in any) ([]byte, error) {
 	return b, nil
 }
 
+// encodeFor returns the body of a request to a path. Only a link's requests have no HTML escapes. The others keep them,
+// because a request's digest covers the bytes of its input, and only that digest identifies an erased task's request.
+func encodeFor(path string, in any) ([]byte, error) {
+	if in != nil && strings.HasPrefix(path, linkwire.PathPrefix) {
+		return linkwire.Marshal(in)
+	}
+	return encode(in)
+}
+
 // attempt sends one request to one node.
 func (c *Client) attempt(ctx context.Context, within time.Duration, at *endpoint, method, path string, body []byte, out any, header ...string) error {
 	impatient := c.patience > 0 && c.patience < nodeWaits

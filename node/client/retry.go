@@ -130,7 +130,7 @@ func (c *Client) call(ctx context.Context, within time.Duration, method, path st
 // callRevising is like call, but passes each retryable error to revise. If that reports that it has changed in, the call
 // starts again at once.
 func (c *Client) callRevising(ctx context.Context, within time.Duration, method, path string, in, out any, revise func(error) bool, header ...string) error {
-	body, err := encode(in)
+	body, err := encodeFor(path, in)
 	if err != nil {
 		return err
 	}

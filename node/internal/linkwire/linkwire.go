@@ -50,8 +50,18 @@ func Compresses(ctx context.Context) bool { return ctx.Value(compressionKey{}) !
 // Encode returns the text of a payload whose fields are valid JSON.
 func Encode(p api.LinkPayload) []byte { return encode(p) }
 
+// Marshal is like json.Marshal, but does not escape HTML. That would turn each <, > and & of a payload into six bytes, so
+// the receiver could refuse a payload that its origin has accepted.
+func Marshal(message any) ([]byte, error) {
+	var out bytes.Buffer
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(message)
+	return bytes.TrimSuffix(out.Bytes(), []byte("\n")), err
+}
+
 func encode(value any) []byte {
-	encoded, _ := json.Marshal(value)                   // cannot fail
+	encoded, _ := Marshal(value)                        // cannot fail
 	return bytes.ToValidUTF8(encoded, []byte("\uFFFD")) // earlier releases stored payloads without validating UTF-8
 }
 

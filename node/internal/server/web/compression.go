@@ -42,9 +42,10 @@ func encodeBody(w http.ResponseWriter, body []byte) []byte {
 	return linkwire.Compress(body)
 }
 
-// negotiateHeader records whether a link has asked for a short header.
+// negotiateHeader records that a response goes to a link, and whether that has asked for a short header.
 func negotiateHeader(w http.ResponseWriter, r *http.Request) {
 	if response, ok := w.(*reply); ok {
+		response.toLink = true
 		response.shortHeader = linkwire.WantsShortResponse(r)
 	}
 }

@@ -57,6 +57,7 @@ type reply struct {
 	gzip    bool // see negotiateGzip
 	whole   bool // the next write is the complete response
 
+	toLink      bool // see negotiateHeader
 	shortHeader bool // see negotiateHeader
 
 	keepAlive *keepAlive // nil unless the response is an event stream

@@ -315,11 +315,19 @@ const (
 	corkedBytes       = 16 << 10
 )
 
+// marshalResponse returns the JSON of a response. It may use the capacity of buf.
+func marshalResponse(w http.ResponseWriter, buf []byte, v any) ([]byte, error) {
+	if response, ok := w.(*reply); ok && response.toLink {
+		return linkwire.Marshal(v)
+	}
+	return fastjson.Encode(buf, v)
+}
+
 // write sends v as a JSON response.
 func (s *server) write(w http.ResponseWriter, status int, v any) {
 	buf := responses.Get().(*[]byte)
 	defer responses.Put(buf)
-	b, err := fastjson.Encode(*buf, v)
+	b, err := marshalResponse(w, *buf, v)
 	if err != nil {
 		s.fail(w, fmt.Errorf("encode response: %w", err))
 		return
