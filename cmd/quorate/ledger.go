@@ -392,7 +392,7 @@ type retentionCmd struct {
 }
 
 func (*retentionCmd) Help() string {
-	return `A task outlives its period while its session, or a task that runs after it, is unfinished or has finished within that period. --extension limits that delay. With --extension 0, a batch that runs for longer than the period loses its early results.
+	return `A task outlives its period while its session, or a task that runs after it, is unfinished or has finished within that period. A cancelled task also waits until the link of an offline site has cancelled its copy. --extension limits those delays. With --extension 0, a batch that runs for longer than the period loses its early results.
 
 A task also stays while a workflow needs its result, or while its unfinished session may roll it back. "quorate task why" says what keeps a task, and "quorate ledger erase" removes its data at once.`
 }

@@ -312,6 +312,8 @@ type LinkCompare struct {
 	Carriers bool       `json:"carriers,omitempty" doc:"Compare the carriers instead of the held tasks"`
 	Digest   LinkDigest `json:"digest,omitempty" doc:"Of the leases or carriers that the link knows"`
 	Blocked  LinkDigest `json:"blocked,omitempty" doc:"The blocked_digest that the link knows"`
+
+	StoppedMillis int64 `json:"stopped_ms,omitempty" doc:"The as_of_ms of an earlier comparison, after which the link has stopped the copies of all cancelled tasks"`
 }
 
 // LinkState is the response to a [LinkCompare].
@@ -328,6 +330,8 @@ type LinkState struct {
 	Blocked       []LinkBlocked `json:"blocked,omitempty" doc:"Omitted if the request has their digest"`
 	BlockedDigest LinkDigest    `json:"blocked_digest,omitempty"`
 	HasPaused     bool          `json:"has_paused,omitempty" doc:"The link has paused copies in this cluster"`
+
+	AsOfMillis int64 `json:"as_of_ms,omitempty" doc:"The cluster's time before it read the held tasks, from format 9"`
 }
 
 // LinkBlocked lists held tasks that are paused, or carriers whose ready copies cannot start.

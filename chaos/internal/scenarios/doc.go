@@ -43,6 +43,7 @@
 //   - schedule-missed, schedule-overlap: Each time has one recorded outcome, and none fires beside an open task.
 //   - schedule-catch-up: A time that is caught up waits for a late task, and is not skipped as an overlap.
 //   - link-payload, link-retry, link-cancel: A task has one copy, and both end alike.
+//   - link-retention: A cancelled task is deleted, but its copy is cancelled first.
 //   - link-pause: The hub's pause holds at the site.
 //   - link-effect: An uploaded effect needs the hub's approval. If it is unknown, both clusters wait for a person.
 //   - link-tokens: A link file works until its site is replaced or removed.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/chaos/internal/crossing"
 	"github.com/quorate/quorate/node/api"
@@ -120,6 +121,21 @@ func (s *scenario) linkCancel() {
 		s.awaitAt(r.origin.Client, id, "cancelled")
 		s.awaitCopy(r, "cancelled")
 	}
+}
+
+// linkRetention cancels a task of a fleet that has the site as its pool, and the shortest retention. Whatever happens to
+// the line, the copy is cancelled and the original is deleted.
+func (s *scenario) linkRetention() {
+	r := s.routes()[0]
+	r.origin.Fleet = s.fleet
+	must(s.admin.PutFleet(s.ctx, api.Fleet{FleetID: s.fleet, Closed: true, Pools: []string{s.load.cfg.Site.Name}}))
+	must(s.admin.SetRetention(s.ctx, api.Retention{FleetID: s.fleet, TasksMillis: time.Minute.Milliseconds(), KeysMillis: time.Minute.Milliseconds()}))
+	s.sleep(propagation)
+	id := s.send(r, "unwanted")
+	s.awaitCopy(r, "ready")
+	repeatable(errOf(s.admin.Cancel(s.ctx, id, "")), "bad_state")
+	s.awaitCopy(r, "cancelled")
+	s.eventually("the original is deleted", func() any { return codeOf(errOf(s.admin.Task(s.ctx, id, 0))) }, "task_not_found")
 }
 
 // linkPause pauses a capability at the hub after the site has taken its task.

@@ -76,6 +76,7 @@ var scripts = []script{
 	{"link-payload", (*scenario).linkPayload, link},
 	{"link-retry", (*scenario).linkRetry, link},
 	{"link-cancel", (*scenario).linkCancel, link},
+	{"link-retention", (*scenario).linkRetention, link},
 	{"link-pause", (*scenario).linkPause, link},
 	{"link-effect", (*scenario).linkEffect, link},
 	{"link-tokens", (*scenario).linkTokens, link},

@@ -50,7 +50,7 @@ func (d *direction) compare(ctx context.Context) error {
 	if err := d.closeReported(ctx); err != nil { // or the receiver would list them
 		return err
 	}
-	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest})
+	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest, StoppedMillis: d.stoppedMillis})
 	if err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (d *direction) compare(ctx context.Context) error {
 	d.comparedAt = time.Now()
 	d.compareAt = d.comparedAt.Add(d.compareIn)
 	d.compareIn = min(2*d.compareIn, maxCompareInterval)
-	if err := d.stopCopies(ctx); err != nil {
+	if err := d.stopCopies(ctx, origin.AsOfMillis); err != nil {
 		return err
 	}
 	if err := d.pauseCopies(ctx, receiver.HasPaused); err != nil { // after the stops, because a cancelled task is no longer paused
@@ -115,8 +115,9 @@ func (d *direction) updateCarriers(receiver *api.LinkState) {
 	}
 }
 
-// stopCopies ends the copies whose originals were cancelled, or have ended in another way.
-func (d *direction) stopCopies(ctx context.Context) error {
+// stopCopies ends the copies whose originals were cancelled, or have ended in another way. If none is left, it
+// records asOfMillis, so that the next comparison lets the origin delete those originals.
+func (d *direction) stopCopies(ctx context.Context, asOfMillis int64) error {
 	var stops []api.CopyStop
 	var orphans []*carrier
 	for _, c := range d.carriers {
@@ -144,7 +145,11 @@ func (d *direction) stopCopies(ctx context.Context) error {
 		}
 		stops = append(stops, api.CopyStop{CarrierID: orphans[i].CarrierID, Resolution: resolutionOf(r.Task), Doubted: r.Task.Doubted})
 	}
-	_, err = exchange(ctx, d.receiver, stops, func(list []api.CopyStop) api.LinkExchange { return api.LinkExchange{Stop: list} })
+	stopped, err := exchange(ctx, d.receiver, stops, func(list []api.CopyStop) api.LinkExchange { return api.LinkExchange{Stop: list} })
+	needsRetry := func(r api.LinkResult) bool { return r.Error != nil && r.Error.Retry != api.RetryNo }
+	if err == nil && !slices.ContainsFunc(slices.Concat(results, stopped), needsRetry) {
+		d.stoppedMillis = asOfMillis
+	}
 	return err // the next comparison repeats what has failed
 }
 

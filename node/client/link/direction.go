@@ -57,6 +57,8 @@ type session struct {
 	atOrigin, atReceiver clusterView
 	paused               []string // the carriers whose copies the receiver has paused, sorted
 
+	stoppedMillis int64 // see [api.LinkCompare]; 0 unless the origin has sent a time, because earlier releases reject it
+
 	comparedAt  time.Time
 	compareAt   time.Time
 	compareIn   time.Duration

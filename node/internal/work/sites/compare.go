@@ -28,7 +28,14 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 	if in.Carriers {
 		compare = e.compareCarriers
 	}
+	now := e.r.LedgerMillis()
+	if in.StoppedMillis <= now { // otherwise a clock was set back
+		e.stoppedMillis = in.StoppedMillis
+	}
 	out, err := compare(ctx, in.Digest)
+	if !in.Carriers && e.hasFormat9() {
+		out.AsOfMillis = now
+	}
 	if e.hasFormat7() {
 		out.Format = int(e.r.FormatOf(spec.ControlShard))
 	}

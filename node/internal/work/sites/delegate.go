@@ -71,6 +71,8 @@ type leasesRequest struct {
 	List  bool   `json:"list,omitempty"`
 
 	Survey *surveyRequest `json:"survey,omitempty"` // return only a survey; since format 7
+
+	StoppedMillis int64 `json:"stopped_ms,omitempty"` // see cancellations.go; since format 9
 }
 
 // linkLeases are a link's leases on its outbound tasks.
@@ -83,7 +85,8 @@ type linkLeases struct {
 // leases returns the digest of the link's leases on its outbound tasks and, if list is true, those leases.
 func (e *end) leases(ctx context.Context, list bool) (all linkLeases, _ error) {
 	for _, shard := range e.taskShards() {
-		some, err := route.QueryLeader(ctx, e.r, shard, route.MethodLinkLeases, leasesRequest{Shard: shard, Agent: e.agent, List: list}, e.leasesHere)
+		q := leasesRequest{Shard: shard, Agent: e.agent, List: list, StoppedMillis: e.stoppedMillis}
+		some, err := route.QueryLeader(ctx, e.r, shard, route.MethodLinkLeases, q, e.leasesHere)
 		if err != nil {
 			return all, err
 		}
@@ -98,6 +101,7 @@ func (s *Service) leasesHere(_ context.Context, q leasesRequest) (out linkLeases
 		id    ledger.TaskID
 		epoch uint64
 	}
+	s.noteStopped(q.Agent, q.StoppedMillis)
 	var leases []held
 	table := s.r.LeaseTable(q.Shard)
 	if table != nil && q.Survey != nil {

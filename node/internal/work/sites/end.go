@@ -16,6 +16,8 @@ type end struct {
 	record
 	site, fleet, agent string
 	partBytes          int // from the request's max_kib; 0: the link reads no parts
+
+	stoppedMillis int64 // from a comparison's stopped_ms; see cancellations.go
 }
 
 func (s *Service) endOf(x *stored) *end {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,7 @@ type Service struct {
 	uploads uploads
 	reports reportSignals
 	polls   carrierPolls
+	stopped sync.Map                           // the latest confirmed time (int64), by site; see cancellations.go
 	byName  atomic.Pointer[map[string]*stored] // the local replica's records; never nil
 }
 
@@ -98,6 +100,7 @@ func (s *Service) reload(all []stored, err error) {
 		byName[all[i].Name] = &all[i]
 	}
 	s.byName.Store(&byName)
+	s.forgetRemovedSites()
 }
 
 // local returns a site's record from the local replica, or nil.

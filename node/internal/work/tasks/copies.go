@@ -22,6 +22,8 @@ type Links interface {
 	FollowRetry(ctx context.Context, copied *api.Task) error
 	// UnreportedCopies returns the IDs of a fleet's retried copies whose results have not reached their originals.
 	UnreportedCopies(ctx context.Context, fleet string) (map[string]bool, error)
+	// UninformedSite returns the site whose link may not have heard that a finished task was cancelled, or "".
+	UninformedSite(t *task.Task) string
 }
 
 func (n *Tasks) keyScopes(fleet string) map[string][]string {

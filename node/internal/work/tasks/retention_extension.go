@@ -110,7 +110,7 @@ func (p *retentionPolicy) longerPeriodReason(t *task.Task) string {
 	return "as a dead letter"
 }
 
-// keepingRelative describes the session or the dependent that keeps an expired task, or returns "".
+// keepingRelative describes the session, the dependent or the link that keeps an expired task, or returns "".
 func (s *evictions) keepingRelative(t *task.Task) string {
 	session, dependents := s.relationsOf(t)
 	if session.Session != "" && s.resolve([]task.Relation{session})[session] && len(s.unreadable) == 0 {
@@ -121,6 +121,9 @@ func (s *evictions) keepingRelative(t *task.Task) string {
 		if found = slices.DeleteFunc(found, ledger.TaskID.IsZero); len(found) > 0 {
 			return fmt.Sprintf("task %s, which runs after it", found[0])
 		}
+	}
+	if site := s.awaitedSite(t); site != "" {
+		return "the link of site " + site + ", which has not confirmed that its copy was stopped"
 	}
 	if s.sessions[session] || s.waitsForUnreadableShard(t) {
 		return "the relatives that it may have on an unavailable shard"

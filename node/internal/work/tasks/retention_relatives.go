@@ -152,6 +152,17 @@ func (s *evictions) waitsForUnreadableShard(t *task.Task) bool {
 	return len(s.unreadable) > 0 && mayHaveRelative && s.mayExtend(t)
 }
 
+// awaitedSite returns the site whose link must still read an expired task to cancel its copy, or "".
+func (s *evictions) awaitedSite(t *task.Task) string {
+	if s.n.Links == nil {
+		return ""
+	}
+	if site := s.n.Links.UninformedSite(t); site != "" && s.mayExtend(t) {
+		return site
+	}
+	return ""
+}
+
 // relationsOf returns the relations that can keep a task whose own retention has expired. Either may be zero.
 func (s *evictions) relationsOf(t *task.Task) (session, dependents task.Relation) {
 	since := s.now - s.policy.keep(t)
@@ -183,7 +194,7 @@ func hasUndoableEffect(t *task.Task) bool {
 	return false
 }
 
-// withoutKept removes the tasks that their sessions or dependents keep, and notes the reasons in page.
+// withoutKept removes the tasks that their sessions, dependents or links keep, and notes the reasons in page.
 func (s *evictions) withoutKept(tasks []*task.Task, page *keptPage) []*task.Task {
 	var relations []task.Relation
 	ofTask := make([][2]task.Relation, len(tasks))
@@ -205,7 +216,7 @@ func (s *evictions) withoutKept(tasks []*task.Task, page *keptPage) []*task.Task
 			if session.SinceMillis != onlyUnfinished {
 				page.nextExpiry = shorterPeriod(page.nextExpiry, s.policy.extensionEnd(t))
 			}
-		case kept[dependents], s.waitsForUnreadableShard(t):
+		case kept[dependents], s.waitsForUnreadableShard(t), s.awaitedSite(t) != "":
 			page.unskippable = true
 		default:
 			page.unskippable = true
