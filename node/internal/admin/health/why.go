@@ -243,6 +243,17 @@ func (n *Health) needsDedicatedAgents(fleet string) bool {
 	return f != nil && len(f.Pools) > 0 && n.fleets.IsClosed(fleet)
 }
 
+// whyClosed says which agents receive a closed fleet's tasks. It returns nothing for an open fleet.
+func (n *Health) whyClosed(fleet string) (details []string) {
+	if n.fleets.IsClosed(fleet) {
+		details = append(details, "fleet "+fleet+" is closed, so only its own agents and those of its pools receive its tasks")
+	}
+	if n.needsDedicatedAgents(fleet) {
+		details = append(details, dedicatedHint)
+	}
+	return details
+}
+
 // whyWaiting explains why a ready task is not assigned.
 func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id ledger.TaskID, approvers []api.Consent) (string, []string) {
 	approved := func(a *control.Agent) bool {
@@ -278,12 +289,7 @@ func (n *Health) whyWaiting(ctx context.Context, fleet, capability string, id le
 		}
 	}
 	if well == 0 {
-		if n.fleets.IsClosed(fleet) {
-			details = append(details, "fleet "+fleet+" is closed, so only its own agents and those of its pools receive its tasks")
-		}
-		if n.needsDedicatedAgents(fleet) {
-			details = append(details, dedicatedHint)
-		}
+		details = append(details, n.whyClosed(fleet)...)
 		return fmt.Sprintf("waits: no worker can do %s%s", capability, states(could)), details
 	}
 	workers := fmt.Sprintf("%d healthy workers", well)
