@@ -22,7 +22,7 @@ var mainFlags = map[string]string{
 	"crew run":       "test setup agents command acp agent-args review into remote budget task-budget until keep-running",
 	"eval":           "capability against each-agent input-field expect-field scorer within threshold dry-run json",
 	"start":          "data-dir node-id zone api peer gossip join advertise bootstrap-expect preset task-retention backup-dir cluster-key",
-	"submit":         "input guarantee key priority after deadline delay max-retries attempt-timeout fleet customer affinity limit limit-key file wait all json",
+	"submit":         "input guarantee key priority after deadline delay max-retries attempt-timeout fleet customer limit limit-key file wait json",
 }
 
 // briefParagraphs is the number of paragraphs that --help prints of a long description.
