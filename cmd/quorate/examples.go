@@ -36,7 +36,7 @@ var examples = map[string][]string{
 	"console": {"quorate console", "quorate console --print"},
 
 	"batch": {
-		`quorate batch flac.batch 'ffmpeg -y -i "$1" "${1%.wav}.flac"' < recordings.txt`,
+		`quorate batch flac.batch 'ffmpeg -v error -y -i "file:$1" "file:${1%.wav}.flac"' < wavs.txt`,
 		`quorate batch --max 16 pages.batch 'curl -fsS -- "$1"' < urls.txt > pages.txt`,
 	},
 	"submit": {
