@@ -36,6 +36,7 @@ var mayImport = []struct {
 	{"node", []string{"node", "ledger", "raftstore", "sched", "gossip"}},
 	{"bench", []string{"bench", "chaos", "docs", "node", "ledger", "raftstore", "sched", "gossip"}},
 	{"chaos", []string{"chaos", "node", "ledger", "raftstore", "sched", "gossip"}},
+	{"docs/examples/go/readings", []string{"node"}}, // embeds a node
 	{"docs/examples", []string{"node/api", "node/client"}},
 	{"docs", nil},
 	{"cmd", []string{"cmd", "docs", "ledger/cause", "ledger/proof", "node", "bench", "chaos"}},
