@@ -190,6 +190,10 @@
 // message. NATS does less work: it copies messages one way, no worker consumes them, and no result returns. Its leaf
 // connection has the default compression, which is off below a round trip of 10 ms, as on loopback.
 //
+// The comparison repeats the backlog with at most 10,000 batches. Each is a JSON array of 60 readings, in one upload or
+// one message. Audit bytes are the growth of one replica of the hub's journals and their hashes, until no upload is
+// open at the site.
+//
 // # Measure a change
 //
 //   - Run workloads in alternation, with medians, spreads and plots: "quorate bench suite --out DIR".

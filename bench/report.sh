@@ -61,7 +61,7 @@ peers backlog nats-default
 peers durable-replicated dbos,restate
 peers durable-keyed restate
 peers sdk bullmq,celery-threads
-peers sites nats-always "-uploads 10000"
+peers sites nats-always,quorate-singly "-uploads 10000"
 peers sites-bytes nats-default "-rounds 1 -duration 220s"
 peers sched local,xsync,mutex,channel,pond "-rounds 11"
 

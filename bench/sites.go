@@ -27,6 +27,7 @@ type SitesConfig struct {
 	Out     io.Writer
 
 	Interval time.Duration // between two uploads of the part interval; default 5 minutes
+	Readings int           // of 128 bytes in each upload of the part backlog; default 1, at most 1,000
 }
 
 // SitesReport holds the results of the parts that ran.
@@ -41,9 +42,10 @@ type SitesReport struct {
 
 // Limits of a [SitesConfig].
 const (
-	maxSiteUploads = 10_000_000
-	maxSiteLinks   = 1000
-	maxSiteSamples = 100_000
+	maxSiteUploads  = 10_000_000
+	maxSiteLinks    = 1000
+	maxSiteSamples  = 100_000
+	maxSiteReadings = 1000
 )
 
 var (
@@ -85,6 +87,7 @@ func (c SitesConfig) withDefaults() (SitesConfig, error) {
 	c.Samples = cmp.Or(c.Samples, harness.SiteSamples)
 	c.Idle = cmp.Or(c.Idle, 4*harness.SitePoll)
 	c.Interval = cmp.Or(c.Interval, 5*time.Minute)
+	c.Readings = cmp.Or(c.Readings, 1)
 	if len(c.Parts) == 0 {
 		c.Parts = defaultSiteParts
 	}
@@ -95,7 +98,7 @@ func (c SitesConfig) withDefaults() (SitesConfig, error) {
 	}
 	return c, errors.Join(within("uploads", c.Uploads, 1, maxSiteUploads), within("links", c.Links, 1, maxSiteLinks),
 		within("samples", c.Samples, 1, maxSiteSamples), within("idle", c.Idle, time.Millisecond, maxDuration),
-		within("interval", c.Interval, time.Millisecond, maxDuration))
+		within("interval", c.Interval, time.Millisecond, maxDuration), within("readings", c.Readings, 1, maxSiteReadings))
 }
 
 // runSitesPart runs a part on a new hub, and prints its report as text. It returns nil if the part is not selected.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/quorate/quorate/bench/internal/harness"
 	"github.com/quorate/quorate/chaos/proc"
 )
 
@@ -22,11 +23,18 @@ type SitesBacklog struct {
 	SiteCoreMicros float64 `json:"site_core_us_per_upload"`
 	LinkCoreMicros float64 `json:"link_core_us_per_upload"` // includes the hub's workers, which share its process
 	SitePeakMiB    float64 `json:"site_peak_mib"`
+
+	AuditBytes float64 `json:"hub_audit_bytes_per_upload"` // on each node, with hashes, but without the index
 }
 
 func measureSitesBacklog(ctx context.Context, b *siteBench) (SitesBacklog, error) {
 	r := SitesBacklog{Uploads: b.cfg.Uploads}
 	s, siteNode, err := b.startSiteProcess(ctx)
+	if err != nil {
+		return r, err
+	}
+	s.readings = b.cfg.Readings
+	auditBefore, err := b.auditBytes(ctx)
 	if err != nil {
 		return r, err
 	}
@@ -41,8 +49,26 @@ func measureSitesBacklog(ctx context.Context, b *siteBench) (SitesBacklog, error
 	if r.SitePeakMiB, err = mibOf(siteNode, (*proc.Process).PeakRSS); err != nil {
 		return r, err
 	}
-	r.Stored, err = s.checkUploads(ctx)
+	if r.Stored, err = s.checkUploads(ctx); err != nil {
+		return r, err
+	}
+	auditAfter, err := b.auditBytes(ctx)
+	r.AuditBytes = float64(auditAfter-auditBefore) / float64(r.Uploads)
 	return r, err
+}
+
+// auditBytes returns the size of one replica of the hub's audit records.
+func (b *siteBench) auditBytes(ctx context.Context) (size int64, err error) {
+	const hashBytes = 64 // for each record
+	err = harness.Retry(ctx, siteTimeout, func() error {
+		status, err := b.admin.Cluster(ctx)
+		size = 0
+		for _, shard := range status.Shards {
+			size += shard.JournalBytes + hashBytes*int64(shard.LedgerSize)
+		}
+		return err
+	})
+	return size, err
 }
 
 func (r *SitesBacklog) drain(ctx context.Context, b *siteBench, s *site, siteNode *proc.Cluster) error {
@@ -73,5 +99,6 @@ func (r SitesBacklog) print(out io.Writer) {
 	fmt.Fprintf(out, "backlog: %d uploads at one site, submitted in %.1f s while its link was stopped\n", r.Uploads, r.FillSeconds)
 	fmt.Fprintf(out, "  drained        %.0f /s, in %.1f s; each ran once, and the site lists %d as completed\n", r.PerSecond, r.Seconds, r.Stored)
 	fmt.Fprintf(out, "  CPU for each   hub %.0f core-µs, site %.0f, link and workers %.0f\n", r.HubCoreMicros, r.SiteCoreMicros, r.LinkCoreMicros)
+	fmt.Fprintf(out, "  audit records  %.0f bytes for each, on each of the hub's nodes\n", r.AuditBytes)
 	fmt.Fprintf(out, "  site's memory  %.0f MiB at the peak\n", r.SitePeakMiB)
 }

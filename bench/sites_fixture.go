@@ -56,6 +56,7 @@ type site struct {
 	file   link.File
 
 	payloadBytes int // of an input; default harness.SitePayloadBytes
+	readings     int // if above 1, an input is a batch of this many readings instead
 }
 
 func (b *siteBench) stopWork() {

@@ -83,10 +83,17 @@ func (b *siteBench) checkRuns() error {
 	return nil
 }
 
+func (s *site) input() []byte {
+	if s.readings > 1 {
+		return harness.Readings(s.readings)
+	}
+	return harness.RandomJSON(cmp.Or(s.payloadBytes, harness.SitePayloadBytes))
+}
+
 // spec returns the site's i-th task with an action.
 func (s *site) spec(action string, i int) api.TaskSpec {
 	spec := api.TaskSpec{Action: action, Target: siteTarget, IdempotencyKey: fmt.Sprint(s.file.Site, "-", action, "-", i),
-		Input: harness.RandomJSON(cmp.Or(s.payloadBytes, harness.SitePayloadBytes))}
+		Input: s.input()}
 	if action != upAction {
 		spec.FleetID = s.file.Site
 	}

@@ -12,11 +12,11 @@ import (
 )
 
 func TestSitesLimits(t *testing.T) {
-	if _, err := (SitesConfig{Uploads: maxSiteUploads, Links: maxSiteLinks, Samples: maxSiteSamples, Idle: maxDuration}).withDefaults(); err != nil {
+	if _, err := (SitesConfig{Uploads: maxSiteUploads, Links: maxSiteLinks, Samples: maxSiteSamples, Readings: maxSiteReadings, Idle: maxDuration}).withDefaults(); err != nil {
 		t.Errorf("at the limits: %v", err)
 	}
 	for _, cfg := range []SitesConfig{{Uploads: maxSiteUploads + 1}, {Links: maxSiteLinks + 1}, {Samples: maxSiteSamples + 1},
-		{Idle: maxDuration + 1}, {Links: -1}, {Parts: []string{"link"}}} {
+		{Idle: maxDuration + 1}, {Links: -1}, {Readings: maxSiteReadings + 1}, {Parts: []string{"link"}}} {
 		if _, err := Sites(t.Context(), cfg); err == nil {
 			t.Errorf("%+v was accepted", cfg)
 		}
@@ -50,6 +50,19 @@ func TestSitesOnProcesses(t *testing.T) {
 	}
 	if min(r.Bytes.Down, r.Bytes.Effect, r.Bytes.Up, r.Bytes.Backlog) < harness.SitePayloadBytes*3/4 {
 		t.Errorf("bytes: got %+v, want at least the random part of an input for each task", r.Bytes)
+	}
+}
+
+// A batch costs the hub no more audit records than a single reading.
+func TestBatchedReadingsShareTheirAuditRecords(t *testing.T) {
+	t.Parallel()
+	cfg := SitesConfig{Binary: executable(t), Parts: []string{"backlog"}, Uploads: 300, Readings: harness.SiteBatchReadings}
+	r, err := Sites(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := r.Backlog.AuditBytes; got < 1000 || got > 2500 {
+		t.Errorf("got %.0f audit bytes for each batch, want 1000 to 2500, as for a single reading", got)
 	}
 }
 

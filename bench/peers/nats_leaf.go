@@ -28,8 +28,9 @@ const (
 
 // natsLeaf is a hub of three NATS servers and one leaf node, each with its own JetStream domain.
 type natsLeaf struct {
-	sync    string // sync_interval; empty for the default
-	counted bool   // the leaf connects through the proxy
+	sync     string // sync_interval; empty for the default
+	counted  bool   // the leaf connects through the proxy
+	readings int    // in each message; default 1
 
 	group     *processes
 	proxy     *harness.Proxy
@@ -170,7 +171,7 @@ func (n *natsLeaf) connect(ctx context.Context, addr string) (jetstream.JetStrea
 func (n *natsLeaf) publish(ctx context.Context, i int) error {
 	ctx, cancel := context.WithTimeout(ctx, readyWait)
 	defer cancel()
-	_, err := n.site.Publish(ctx, leafSubject, harness.RandomJSON(harness.SitePayloadBytes), jetstream.WithMsgID(fmt.Sprint("shop-store-", i)))
+	_, err := n.site.Publish(ctx, leafSubject, harness.Readings(max(n.readings, 1)), jetstream.WithMsgID(fmt.Sprint("shop-store-", i)))
 	return err
 }
 

@@ -15,11 +15,12 @@ const (
 
 var sitesWorkload = Workload{
 	Name:    "sites",
-	About:   "a site's backlog of 128-byte uploads drains to a hub of three servers, over TLS",
+	About:   "a site's backlog of 128-byte readings drains to a hub of three servers over TLS, singly (backlog) and in batches of 60",
 	Quorate: Contender{Name: "quorate", Note: linkNote, Run: quorateDrain},
 	Peers: []Contender{
 		{Name: "nats-always", Note: leafNote + "; sync_interval: always", Run: natsDrain("always")},
 		{Name: "nats-default", Note: "the same with an fsync every two minutes", Run: natsDrain("")},
+		{Name: "quorate-singly", Note: "Quorate with one reading in each upload", Run: quorateSinglyDrain},
 	},
 }
 
@@ -30,8 +31,21 @@ var sitesBytesWorkload = Workload{
 	Peers:   []Contender{{Name: "nats-default", Note: leafNote + "; its default compression is off on loopback", Run: natsSiteBytes}},
 }
 
-func drainValues(perSecond float64) []Value {
-	return []Value{{Metric: "backlog", Unit: "uploads/s", Value: perSecond}}
+// The rates of the workload sites. The name of a metric of readings says how the peer sends them; Quorate sends batches.
+func uploadRate(perSecond float64) Value {
+	return Value{Metric: "backlog", Unit: "uploads/s", Value: perSecond}
+}
+
+func rateAgainstSingles(perSecond float64) Value {
+	return Value{Metric: "batches, peer singly", Unit: "readings/s", Value: perSecond}
+}
+
+func rateAgainstBatches(perSecond float64) Value {
+	return Value{Metric: "batches, peer too", Unit: "readings/s", Value: perSecond}
+}
+
+func auditBytes(each float64) Value {
+	return Value{Metric: "hub's audit records", Unit: "bytes/reading", Value: each, Lower: true}
 }
 
 func siteBytesValues(backlog, single float64, idle harness.IdleTraffic) []Value {
@@ -43,12 +57,32 @@ func siteBytesValues(backlog, single float64, idle harness.IdleTraffic) []Value 
 	}
 }
 
+func drainSite(ctx context.Context, o Options, uploads, readings int) (*bench.SitesBacklog, error) {
+	r, err := bench.Sites(ctx, bench.SitesConfig{Binary: o.Quorate, Parts: []string{"backlog"}, Uploads: uploads, Readings: readings})
+	return r.Backlog, err
+}
+
 func quorateDrain(ctx context.Context, o Options) ([]Value, error) {
-	r, err := bench.Sites(ctx, bench.SitesConfig{Binary: o.Quorate, Parts: []string{"backlog"}, Uploads: o.Uploads})
+	singles, err := drainSite(ctx, o, o.Uploads, 1)
 	if err != nil {
 		return nil, err
 	}
-	return drainValues(r.Backlog.PerSecond), nil
+	batches, err := drainSite(ctx, o, min(o.Uploads, harness.SiteBatches), harness.SiteBatchReadings)
+	if err != nil {
+		return nil, err
+	}
+	rate := batches.PerSecond * harness.SiteBatchReadings
+	return []Value{uploadRate(singles.PerSecond), rateAgainstSingles(rate), rateAgainstBatches(rate),
+		auditBytes(batches.AuditBytes / harness.SiteBatchReadings)}, nil
+}
+
+// quorateSinglyDrain is the peer for the audit records, which NATS does not have.
+func quorateSinglyDrain(ctx context.Context, o Options) ([]Value, error) {
+	singles, err := drainSite(ctx, o, o.Uploads, 1)
+	if err != nil {
+		return nil, err
+	}
+	return []Value{rateAgainstSingles(singles.PerSecond), auditBytes(singles.AuditBytes)}, nil
 }
 
 func quorateSiteBytes(ctx context.Context, o Options) ([]Value, error) {
@@ -62,18 +96,27 @@ func quorateSiteBytes(ctx context.Context, o Options) ([]Value, error) {
 
 func natsDrain(sync string) func(context.Context, Options) ([]Value, error) {
 	return func(ctx context.Context, o Options) ([]Value, error) {
-		leaf := &natsLeaf{sync: sync}
-		defer leaf.close()
-		if err := leaf.start(ctx); err != nil {
+		singles, err := drainLeaf(ctx, &natsLeaf{sync: sync}, o.Uploads)
+		if err != nil {
 			return nil, err
 		}
-		if err := leaf.fill(ctx, o.Uploads); err != nil {
-			return nil, err
-		}
-		began := time.Now()
-		err := leaf.drain(ctx, o.Uploads)
-		return drainValues(float64(o.Uploads) / time.Since(began).Seconds()), err
+		batches, err := drainLeaf(ctx, &natsLeaf{sync: sync, readings: harness.SiteBatchReadings}, min(o.Uploads, harness.SiteBatches))
+		return []Value{uploadRate(singles), rateAgainstSingles(singles), rateAgainstBatches(batches * harness.SiteBatchReadings)}, err
 	}
+}
+
+// drainLeaf returns the messages a second at which a leaf's backlog reaches the hub.
+func drainLeaf(ctx context.Context, leaf *natsLeaf, messages int) (float64, error) {
+	defer leaf.close()
+	if err := leaf.start(ctx); err != nil {
+		return 0, err
+	}
+	if err := leaf.fill(ctx, messages); err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	err := leaf.drain(ctx, messages)
+	return float64(messages) / time.Since(began).Seconds(), err
 }
 
 func natsSiteBytes(ctx context.Context, o Options) ([]Value, error) {
