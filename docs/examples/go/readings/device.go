@@ -66,7 +66,7 @@ func (d *device) runNode(ctx context.Context) (err error) {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	running.Go(func() { d.uploadLoop(ctx, site) })
+	running.Go(func() { d.uploadLoop(ctx, n) })
 	running.Go(func() { d.linkLoop(ctx, site) })
 	select {
 	case err := <-n.Fatal():

@@ -199,7 +199,7 @@ func TestPruningBoundsTheDisk(t *testing.T) {
 		check(t, err)
 		defer n.Close()
 		check(t, n.AwaitReady(t.Context()))
-		site, err := n.Client(client.Config{})
+		site, err := n.Client(client.Config{Patience: time.Minute})
 		check(t, err)
 		defer site.Close()
 		defer background(t, func(ctx context.Context) error {
@@ -287,6 +287,57 @@ func TestNodeAndLinkReopenAfterAFullDisk(t *testing.T) {
 	})
 }
 
+// nearlyFullDisk has less free space than the node's reserve while full is set.
+type nearlyFullDisk struct {
+	vfs.FS
+	full atomic.Bool
+}
+
+func (d *nearlyFullDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	usage := vfs.DiskUsage{TotalBytes: 8 << 30, AvailBytes: 4 << 30}
+	if d.full.Load() {
+		usage.AvailBytes = 20 << 20
+	}
+	usage.UsedBytes = usage.TotalBytes - usage.AvailBytes
+	return usage, nil
+}
+
+// rejectionLog counts the logged rejections of a batch.
+type rejectionLog struct {
+	slog.Handler
+	count atomic.Int64
+}
+
+func (l *rejectionLog) Enabled(context.Context, slog.Level) bool { return true }
+
+func (l *rejectionLog) Handle(_ context.Context, r slog.Record) error {
+	for attr := range r.Attrs {
+		err, _ := attr.Value.Any().(error)
+		if problem, ok := errors.AsType[*api.Error](err); ok && problem.Code == "disk_full" {
+			l.count.Add(1)
+		}
+	}
+	return nil
+}
+
+func TestRejectedBatchesAreLoggedAndKept(t *testing.T) {
+	withHub(t, func(t *testing.T, hub *testHub) {
+		disk := &nearlyFullDisk{FS: vfs.NewMem()}
+		d := newDevice(t, hub, disk)
+		log := &rejectionLog{Handler: slog.DiscardHandler}
+		d.config.Logger = slog.New(log)
+		background(t, d.run)
+		sense(t, d, 0, 30)
+		disk.full.Store(true)
+		sense(t, d, 30, 330)
+		if got := log.count.Load(); got < 4 {
+			t.Errorf("%d rejections were logged in five minutes, want one a minute", got)
+		}
+		disk.full.Store(false)
+		hub.await(t, 0, 330)
+	})
+}
+
 func TestOtherFatalErrorsEndTheProgram(t *testing.T) {
 	withHub(t, func(t *testing.T, hub *testHub) {
 		var failure atomic.Pointer[syscall.Errno]
@@ -319,15 +370,14 @@ func TestRefusedLinkResumesWithANewFile(t *testing.T) {
 func TestNodeAcceptsEveryReadingThatTheSpoolAccepts(t *testing.T) {
 	withHub(t, func(t *testing.T, hub *testHub) {
 		s := newSpool(t, vfs.NewMem())
-		site, err := hub.node.Client(client.Config{})
-		check(t, err)
-		defer site.Close()
 		nested := strings.Repeat("[", maxReadingBytes/2) + strings.Repeat("]", maxReadingBytes/2)
 		for _, odd := range []string{nested, `{"a":1,"a":2}`, `1e99999`, `"\ud800"`, `"\u0000<&>"`, `null`} {
 			check(t, s.accept([]byte(odd)))
-			if err := upload(t.Context(), s, site, quiet); err != nil {
+			if err := upload(t.Context(), s, hub.node, quiet); err != nil {
 				t.Fatalf("the reading %s blocks the spool: %v", odd, err)
 			}
 		}
+		check(t, submit(t.Context(), hub.node, "changed", [][]byte{reading(0)}))
+		check(t, submit(t.Context(), hub.node, "changed", [][]byte{reading(1)}))
 	})
 }

@@ -24,7 +24,6 @@ import (
 
 	"github.com/quorate/quorate/chaos/testseed"
 	"github.com/quorate/quorate/node"
-	"github.com/quorate/quorate/node/client"
 )
 
 var (
@@ -67,16 +66,11 @@ func storeOffline(dir, firstMinute, endMinute string) error {
 	if err := n.AwaitReady(ctx); err != nil {
 		return err
 	}
-	site, err := n.Client(client.Config{})
-	if err != nil {
-		return err
-	}
-	defer site.Close()
 	s, err := openSpool(vfs.NewMem(), "/spool")
 	for second := first * 60; second < end*60 && err == nil; second++ {
 		err = s.accept(reading(second))
 		if err == nil && second%60 == 59 {
-			err = upload(ctx, s, site, quiet)
+			err = upload(ctx, s, n, quiet)
 		}
 	}
 	return err

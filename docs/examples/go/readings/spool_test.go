@@ -31,16 +31,17 @@ func newFakeSite() *fakeSite {
 	return &fakeSite{step: func() error { return nil }, inputs: map[string]string{}}
 }
 
-func (f *fakeSite) Submit(_ context.Context, spec api.TaskSpec) (v api.SubmitVerdict, err error) {
+func (f *fakeSite) Submit(_ context.Context, specs []api.TaskSpec, _ string) ([]api.SubmitVerdict, error) {
+	spec := specs[0]
 	if err := f.step(); err != nil {
-		return v, err
+		return nil, err
 	}
 	if first, ok := f.inputs[spec.IdempotencyKey]; ok && first != string(spec.Input) {
 		f.conflicts++
-		return v, &api.Error{Code: "idempotency_key_reused"}
+		return []api.SubmitVerdict{{Error: &api.Error{Code: "idempotency_key_reused"}}}, nil
 	}
 	f.inputs[spec.IdempotencyKey] = string(spec.Input)
-	return v, f.step()
+	return []api.SubmitVerdict{{}}, f.step()
 }
 
 // checkReadings compares the tasks with the outcome of accept for each reading.

@@ -3,16 +3,15 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 
 	"github.com/quorate/quorate/node/api"
 )
 
-// A submitter is a *client.Client.
+// A submitter is a *node.Node. A client would wait silently while the node is full, whereas the node returns its rejection.
 type submitter interface {
-	Submit(context.Context, api.TaskSpec) (api.SubmitVerdict, error)
+	Submit(ctx context.Context, specs []api.TaskSpec, by string) ([]api.SubmitVerdict, error)
 }
 
 // upload turns each batch of the spool into a task, and deletes its file once the task is on disk.
@@ -43,9 +42,17 @@ func upload(ctx context.Context, s *spool, site submitter, log *slog.Logger) err
 
 func submit(ctx context.Context, site submitter, key string, readings [][]byte) error {
 	input := fmt.Appendf(nil, "[%s]", bytes.Join(readings, []byte(",")))
-	_, err := site.Submit(ctx, api.TaskSpec{Action: "store", Target: "readings", IdempotencyKey: key, Input: input})
-	if problem, ok := errors.AsType[*api.Error](err); ok && problem.Code == "idempotency_key_reused" {
+	spec := api.TaskSpec{Action: "store", Target: "readings", IdempotencyKey: key, Input: input}
+	verdicts, err := site.Submit(ctx, []api.TaskSpec{spec}, "readings")
+	if err != nil {
+		return err
+	}
+	rejection := verdicts[0].Error
+	if rejection == nil {
+		return nil
+	}
+	if rejection.Code == "idempotency_key_reused" {
 		return nil // a failing disk has changed the file since its submission, and the node has the original
 	}
-	return err
+	return rejection
 }
