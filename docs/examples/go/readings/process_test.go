@@ -127,21 +127,18 @@ func TestKilledProcessLosesAndRepeatsNothing(t *testing.T) {
 	next := 0
 	for round := range 12 {
 		p := startProcess(t, "device", args...)
-		sendUntil := func(done func() bool) {
-			for ; !done(); next++ {
-				if !p.send(next) {
-					next++
-					return
-				}
-				acknowledged = append(acknowledged, next)
-			}
-		}
 		if round%2 == 1 { // the other rounds end during the start
-			first := next
-			sendUntil(func() bool { return hub.arrivalsOf(first) > 0 })
+			if !p.send(next) {
+				t.Fatalf("reading %d was not acknowledged", next)
+			}
+			hub.await(t, next, next+1)
+			next++
 		}
 		time.AfterFunc(time.Duration(random.Int64N(int64(300*time.Millisecond))), func() { _ = p.Process.Kill() })
-		sendUntil(func() bool { return false })
+		for ; p.send(next); next++ {
+			acknowledged = append(acknowledged, next)
+		}
+		next++               // its outcome is unknown
 		_ = p.Process.Kill() // after a refusal
 		_ = p.Wait()
 	}
