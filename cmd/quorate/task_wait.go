@@ -168,7 +168,7 @@ func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl 
 		if ahead.skip(id) {
 			continue
 		}
-		t, err := awaitTask(ctx, cl, id)
+		t, err := awaitTaskWith(ctx, cl, id, ahead.read)
 		if c.skipDeleted(con, &deleted, id, err) {
 			continue
 		}
@@ -227,8 +227,13 @@ var unescapeHTML = strings.NewReplacer(`\\`, `\\`, `\u003c`, "<", `\u003e`, ">",
 
 // awaitTask returns a finished task or an error.
 func awaitTask(ctx context.Context, cl *client.Client, id string) (api.Task, error) {
+	return awaitTaskWith(ctx, cl, id, cl.Wait)
+}
+
+// awaitTaskWith is awaitTask with a replacement for [client.Client.Wait].
+func awaitTaskWith(ctx context.Context, cl *client.Client, id string, wait func(context.Context, string) (api.Task, error)) (api.Task, error) {
 	defer explainTaskWait(ctx, cl, id)()
-	t, err := cl.Wait(ctx, id)
+	t, err := wait(ctx, id)
 	if t.CompletedAt == nil && ctx.Err() != nil {
 		return t, api.Errorf(409, 5, "not_completed", api.RetryNo, "stopped waiting for task %s", id).
 			WithHint("no task was cancelled; `quorate task why %s` shows its state", id)

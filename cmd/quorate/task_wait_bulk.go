@@ -10,10 +10,11 @@ import (
 
 // Limits of reading ahead.
 const (
-	minReadAhead      = 16          // tasks that make a list cheaper than single reads
-	maxReadAhead      = 2000        // tasks in one window
-	maxReadAheadPages = 8           // bounds the cost of unrelated tasks
-	readAheadWait     = time.Second // for a window's last task; also the longest delay of a line of output
+	minReadAhead       = 16              // tasks that make a list cheaper than single reads
+	maxReadAhead       = 2000            // tasks in one window
+	maxReadAheadPages  = 8               // bounds the cost of unrelated tasks
+	readAheadWait      = time.Second     // for a window's last task; also the longest delay of a line of output
+	minTimeToWaitAhead = 4 * time.Second // before --timeout; covers readAheadWait and the 2 s until a wait is explained
 )
 
 // readAhead saves most of the requests of waiting for many tasks in order.
@@ -22,6 +23,7 @@ const (
 // single read, it therefore lists the completed tasks that were created between that task and one further ahead.
 // The list is only a shortcut. A task that it lacks is read singly, so failures, deletions and errors are reported
 // as without it. If lists save little, as with slow jobs or scattered IDs, they become exponentially rarer.
+// A completed task can still be rolled back, so a list is discarded after a read that blocked.
 // A listed task lacks some fields, so a command that prints whole tasks cannot read ahead.
 type readAhead struct {
 	client *client.Client
@@ -29,6 +31,8 @@ type readAhead struct {
 
 	completed map[string]bool // from the latest list; nil before the first
 	hits      int             // tasks taken from completed
+	discarded int             // unused tasks of the latest list, if it was discarded
+	blocked   bool            // a read has blocked, so further tasks are probably running
 	nextList  int             // index in ids of the first task that may cause a list
 	backoff   int             // tasks between two lists that save little
 }
@@ -41,12 +45,32 @@ func (r *readAhead) skip(id string) bool {
 	return r.completed[id]
 }
 
+// read is [client.Client.Wait]. While it has a list, it first reads without waiting, to learn whether the read blocks.
+func (r *readAhead) read(ctx context.Context, id string) (api.Task, error) {
+	if len(r.completed) == 0 {
+		return r.client.Wait(ctx, id)
+	}
+	began := time.Now()
+	t, err := r.client.Task(ctx, id, 0)
+	running := err == nil && t.CompletedAt == nil
+	if running || time.Since(began) > readAheadWait { // retries during an outage block too
+		r.blocked = true
+		r.discarded = len(r.completed) - r.hits
+		clear(r.completed)
+	}
+	if running {
+		return r.client.Wait(ctx, id)
+	}
+	return t, err
+}
+
 // after may list the tasks that follow ids[i]. Call it with the result of each single read.
 func (r *readAhead) after(ctx context.Context, i int, t *api.Task) {
 	if !r.listIsDue(i) {
 		return
 	}
 	r.hits = 0
+	r.discarded = 0
 	r.completed = map[string]bool{}
 	if r.list(ctx, t, r.ids[i+1:min(i+1+maxReadAhead, len(r.ids))]) != nil {
 		r.nextList = len(r.ids) // such as a token that may not list; single reads report any error that matters
@@ -59,7 +83,7 @@ func (r *readAhead) listIsDue(i int) bool {
 	if i < r.nextList || len(remaining) < minReadAhead || r.completed[remaining[0]] {
 		return false
 	}
-	if r.completed == nil || r.hits >= minReadAhead {
+	if r.completed == nil || r.hits >= max(minReadAhead, r.discarded) {
 		r.backoff = 0
 	} else {
 		r.backoff = max(2*r.backoff, minReadAhead)
@@ -70,9 +94,11 @@ func (r *readAhead) listIsDue(i int) bool {
 
 // list adds the completed tasks that were created from first to the end of the window.
 func (r *readAhead) list(ctx context.Context, first *api.Task, window []string) error {
-	wait := readAheadWait // so that one list has many tasks, although they are still running
-	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < 2*readAheadWait {
-		wait = 0 // report the finished tasks before the timeout
+	deadline, ok := ctx.Deadline()
+	timeoutIsNear := ok && time.Until(deadline) < minTimeToWaitAhead
+	var wait time.Duration
+	if r.blocked && !timeoutIsNear {
+		wait = readAheadWait // so that one list has many tasks, although they are still running
 	}
 	last, err := r.client.Task(ctx, window[len(window)-1], wait)
 	if err != nil || last.CreatedAt.Before(first.CreatedAt) {
