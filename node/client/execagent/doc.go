@@ -41,9 +41,11 @@
 // The session has no terminal, so a password prompt gets an error, or EOF if it reads
 // standard input.
 //
-// If a task is cancelled, times out, is reassigned or exceeds Timeout, every process of its
-// session gets SIGTERM, and SIGKILL after Grace (session_linux.go). If the lease cannot be renewed,
-// both signals are sent before it expires. When the command exits by itself, only the processes left
+// If a task is cancelled, times out, is reassigned or exceeds Timeout, the command's process group
+// gets SIGTERM. The other groups of its session get SIGTERM when the command has exited, because until
+// then it may forward the signal. After Grace, the whole session gets SIGKILL (session_linux.go).
+// If the lease cannot be renewed, the session is killed before it expires.
+// When the command exits by itself, only the processes left
 // in its process group are killed.
 //
 // If the agent itself is killed, a guard shell kills the session (guard.go).

@@ -26,6 +26,7 @@ type process struct {
 	mu       sync.Mutex // guards the fields below
 	over     bool       // the group ID may have been reused
 	stopping bool       // the running command was told to stop
+	killed   bool       // it was sent SIGKILL, so no grace period remains
 	paused   bool
 }
 
@@ -63,12 +64,35 @@ func (p *process) run(began chan<- error) {
 		return
 	}
 	p.err = awaitEnd(p.cmd, func() {
+		p.stopOtherGroups()
 		out.wait()
 		p.killLeftovers()
 		out.end()
 	})
 	children.forget(p.cmd)
 	close(p.ended)
+}
+
+// sessionCheck is the polling interval for processes that outlive a stopped command.
+const sessionCheck = 50 * time.Millisecond
+
+// stopOtherGroups continues a stop after the command has exited and can forward no more signals. It sends SIGTERM to
+// the other process groups of the session, and returns when they have exited or supervise has killed them.
+func (p *process) stopOtherGroups() {
+	if !p.inGracePeriod() {
+		return
+	}
+	pid := p.cmd.Process.Pid
+	signalOtherGroups(pid, syscall.SIGTERM)
+	for p.inGracePeriod() && otherGroupsRun(pid) {
+		time.Sleep(sessionCheck)
+	}
+}
+
+func (p *process) inGracePeriod() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stopping && !p.killed && !p.guard.mayHaveKilled()
 }
 
 // killLeftovers kills the processes that remain after the command has exited: those of its group, and after a stop
@@ -84,8 +108,9 @@ func (p *process) killLeftovers() {
 	p.over = true
 }
 
-// stop sends s to the command's session, and reports whether the command was still running. If it had exited before
-// the first stop, its exit code is its own decision, and only its group gets s.
+// stop sends s to the command's group, and reports whether the command was still running. Only SIGKILL reaches the
+// whole session: the command may forward SIGTERM, and many programs abort their cleanup at a second one. If the
+// command had exited before the first stop, its exit code is its own decision, and other groups are spared.
 func (p *process) stop(s syscall.Signal) (running bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,7 +120,8 @@ func (p *process) stop(s syscall.Signal) (running bool) {
 	pid := p.cmd.Process.Pid
 	running = !isZombie(pid)
 	p.stopping = p.stopping || running
-	if p.stopping {
+	if p.stopping && s == syscall.SIGKILL {
+		p.killed = true
 		signalSession(pid, s)
 	} else {
 		_ = signalGroup(pid, s) // the group may be empty
@@ -125,8 +151,8 @@ const (
 	maxDeadlineCheck   = 50 * time.Millisecond // the longest that a command runs on a doubtful lease after the host wakes
 )
 
-// supervise waits for the process to end, and reports whether it had to be stopped. The
-// session gets SIGTERM when ctx ends, and SIGKILL after grace or at [client.StopDeadline],
+// supervise waits for the process to end, and reports whether it had to be stopped. Its
+// group gets SIGTERM when ctx ends, and its session gets SIGKILL after grace or at [client.StopDeadline],
 // whichever is first. The guard enforces that deadline too, in case this process is frozen.
 func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped bool) {
 	check := time.NewTimer(firstDeadlineCheck)

@@ -51,17 +51,30 @@ func signalSession(leader int, s syscall.Signal) {
 		signalSession(leader, syscall.SIGSTOP)
 		signalUntilNoneIsNew(leader, s)
 		_ = signalGroup(leader, s)
-	default: // one scan, which spares the processes that a signal handler starts
-		groups := []int{leader}
-		for _, m := range sessionMembers(leader) {
-			if !slices.Contains(groups, m.group) {
-				groups = append(groups, m.group)
-			}
-		}
-		for _, group := range groups {
-			_ = signalGroup(group, s)
+	default:
+		_ = signalGroup(leader, s)
+		signalOtherGroups(leader, s)
+	}
+}
+
+// signalOtherGroups sends s once to each group of the session except the leader's. It scans once, which spares the
+// processes that a signal handler starts.
+func signalOtherGroups(leader int, s syscall.Signal) {
+	var signalled []int
+	for _, m := range sessionMembers(leader) {
+		if !slices.Contains(signalled, m.group) {
+			signalled = append(signalled, m.group)
+			_ = signalGroup(m.group, s) // it may have exited already
 		}
 	}
+}
+
+// otherGroupsRun reports whether a process of the session that is outside the leader's group has not exited.
+func otherGroupsRun(leader int) bool {
+	return slices.ContainsFunc(sessionMembers(leader), func(m member) bool {
+		state, _ := processState(m.pid)
+		return state != "" && state != "Z"
+	})
 }
 
 // signalUntilNoneIsNew repeats the scan until it finds no new process that may be signalled. The signal must prevent

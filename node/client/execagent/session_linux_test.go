@@ -35,9 +35,10 @@ func TestStopReachesTheSession(t *testing.T) {
 		leaseSeconds   float64
 		cancel         bool
 	}{
-		{name: "cancellation", grace: time.Hour, leaseSeconds: 3600, cancel: true},
+		{name: "cancellation", grace: 100 * time.Millisecond, leaseSeconds: 3600, cancel: true},
 		{name: "end of the grace period", prefix: "trap '' TERM; sleep 1000 & trap wait EXIT; ", grace: time.Millisecond, leaseSeconds: 3600, cancel: true},
-		{name: "timeout", timeout: 2 * time.Second, grace: time.Hour, leaseSeconds: 3600},
+		{name: "timeout", timeout: 2 * time.Second, grace: 100 * time.Millisecond, leaseSeconds: 3600},
+		{name: "lost lease after the command has exited", grace: time.Hour, leaseSeconds: 2},
 		{name: "lost lease", prefix: "trap '' TERM; sleep 1000 & trap wait EXIT; ", grace: time.Hour, leaseSeconds: 2},
 	} {
 		cl := newCluster(t)

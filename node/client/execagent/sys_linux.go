@@ -53,13 +53,22 @@ func ReapOrphans() (reaped int) {
 	return reaped
 }
 
-// isZombie reports whether pid is an exited, unreaped child of this process; see proc_pid_stat(5).
-// The parenthesized command name may contain any character.
+// isZombie reports whether pid is an exited, unreaped child of this process.
 func isZombie(pid int) bool {
+	state, parent := processState(pid)
+	return state == "Z" && parent == strconv.Itoa(os.Getpid())
+}
+
+// processState returns a process's state and its parent's ID, or empty strings if it is gone; see proc_pid_stat(5).
+// The parenthesized command name may contain any character.
+func processState(pid int) (state, parent string) {
 	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	if err != nil {
-		return false
+		return "", ""
 	}
 	fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
-	return len(fields) > 1 && string(fields[0]) == "Z" && string(fields[1]) == strconv.Itoa(os.Getpid())
+	if len(fields) < 2 {
+		return "", ""
+	}
+	return string(fields[0]), string(fields[1])
 }

@@ -23,6 +23,12 @@ func signalSession(leader int, s syscall.Signal) {
 	_ = signalGroup(leader, s) // it may have exited already
 }
 
+// signalOtherGroups does nothing, because this platform cannot find them.
+func signalOtherGroups(int, syscall.Signal) {}
+
+// otherGroupsRun returns false, because this platform cannot find them.
+func otherGroupsRun(int) bool { return false }
+
 // ReapOrphans does nothing. It is needed only for PID 1 on Linux.
 func ReapOrphans() int { return 0 }
 

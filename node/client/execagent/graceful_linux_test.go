@@ -1,0 +1,65 @@
+package execagent
+
+import (
+	"bufio"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// stopScript runs script in bash, and stops it when it has written a line to the FIFO "up". The script can start
+// tool.sh with the given text. The result is the content of the file "log" when the command counts as ended.
+func stopScript(t *testing.T, script, tool string) string {
+	t.Helper()
+	dir := t.TempDir()
+	up := openFifo(t, filepath.Join(dir, "up"))
+	openFifo(t, filepath.Join(dir, "ready"))
+	if err := os.WriteFile(filepath.Join(dir, "tool.sh"), []byte(tool), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("bash", "-c", script)
+	cmd.Dir = dir
+	p, err := start(cmd, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = up.SetReadDeadline(time.Now().Add(time.Minute)) // only reached if the script is broken
+	if _, err := bufio.NewReader(up).ReadString('\n'); err != nil {
+		t.Errorf("the script did not start: %v", err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	stopped := make(chan bool, 1)
+	go func() { stopped <- p.supervise(ctx, time.Hour) }()
+	if !next(t, stopped, "end of the command") {
+		t.Error("the command does not count as stopped")
+	}
+	log, _ := os.ReadFile(filepath.Join(dir, "log")) // the caller reports an empty log
+	return string(log)
+}
+
+// The wrapper forwards SIGTERM as SIGUSR1, so that the log shows the sender.
+func TestStopLeavesForwardingToTheCommand(t *testing.T) {
+	t.Parallel()
+	const wrapper = `set -m; sh tool.sh & tool=$!; set +m
+		trap 'sleep 0.2; kill -USR1 $tool; wait $tool; exit' TERM
+		read -r x <ready; echo >up; wait`
+	const tool = `trap 'echo direct >>log; exit' TERM; trap 'echo forwarded >>log; exit' USR1
+		echo >ready; while :; do sleep 0.05; done`
+	if log := stopScript(t, wrapper, tool); log != "forwarded\n" {
+		t.Errorf("the tool logged %q, want only the forwarded signal", log)
+	}
+}
+
+func TestOtherGroupsGetTheRestOfTheGracePeriod(t *testing.T) {
+	t.Parallel()
+	const script = `set -m; sh tool.sh & set +m; read -r x <ready; echo >up; wait`
+	const tool = `trap 'echo term >>log; sleep 0.3; echo clean >>log; exit' TERM
+		echo >ready; while :; do sleep 0.05; done`
+	if log := stopScript(t, script, tool); log != "term\nclean\n" {
+		t.Errorf("the tool logged %q, want one SIGTERM and its cleanup", log)
+	}
+}
