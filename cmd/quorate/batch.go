@@ -27,7 +27,7 @@ func (*batchCmd) Help() string {
 
 A line's text identifies its job, so identical lines run once, and the list may change between invocations. The list is read to its end first, by the rules of "submit --lines": UTF-8 or UTF-16, at most 32 MiB, and 64 KiB a line. Empty lines are skipped. If a line is a path in the batch's directory, nothing runs.
 
-Jobs inherit your environment and working directory. They read /dev/null, and have no terminal and no time limit. Exit code 0 completes a job; any other code or a signal fails it, without a retry. When a job exits, its background processes are killed.
+Jobs inherit your environment and working directory. They read /dev/null, and have no terminal and no time limit. Exit code 0 completes a job; any other code or a signal fails it, without a retry. When a job exits, the rest of its process group is killed.
 
 Standard error shows a counter, each job's standard error when it ends, and each failure. At the end, standard output gets the exact output of every completed line in input order, including that of earlier invocations. The directory keeps these outputs, and needs 64 MiB of free space.
 

@@ -105,6 +105,24 @@ func TestOutputsAreExactAlsoInALaterInvocation(t *testing.T) {
 	}
 }
 
+func TestMissingOutputHidesNoOther(t *testing.T) {
+	cfg := newConfig(t, `if [ $1 = large ]; then seq 10000; else echo $1; fi`)
+	invoke(t, cfg, "large", "small")
+	if err := os.RemoveAll(filepath.Join(cfg.Dir, outputDir)); err != nil {
+		t.Fatal(err)
+	}
+	b, err := Open(t.Context(), cfg, strings.NewReader("large\nsmall"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	var stdout strings.Builder
+	err = b.PrintOutputs(t.Context(), &stdout)
+	if stdout.String() != "small\n" || err == nil || !strings.Contains(err.Error(), `line 1 ("large")`) {
+		t.Errorf("got %q and %v, want the second output and an error about the first", &stdout, err)
+	}
+}
+
 func TestOutputThatCannotBeStoredFailsItsJob(t *testing.T) {
 	got := invoke(t, newConfig(t, `rmdir state/output; head -c 100000 /dev/zero`), "a")
 	if got.Failed != 1 || got.stdout != "" || !strings.Contains(got.stderr, "could not be saved") {

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -96,13 +97,20 @@ func (b *Batch) outputPath(j *job, stream string) string {
 
 // PrintOutputs writes the exact standard output of every completed line, in input order.
 func (b *Batch) PrintOutputs(ctx context.Context, w io.Writer) error {
+	var missing []*job
 	for _, j := range b.list.jobs {
 		if !j.hasOutput {
 			continue
 		}
-		if err := b.printOutput(ctx, w, j); err != nil {
+		if err := b.printOutput(ctx, w, j); errors.Is(err, fs.ErrNotExist) {
+			missing = append(missing, j)
+		} else if err != nil {
 			return fmt.Errorf("cannot print the output of line %d (%q): %w", j.number, j.line, err)
 		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("outputs that are missing from %s: %d, first that of line %d (%q); restore the files, or run those lines in a new batch",
+			filepath.Join(b.cfg.Dir, outputDir), len(missing), missing[0].number, missing[0].line)
 	}
 	return nil
 }

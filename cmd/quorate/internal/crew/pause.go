@@ -48,6 +48,9 @@ func (r *runner) awaitBase(ctx context.Context, tree *repo.Tree, hooks bool) (pa
 		if !paused {
 			f := r.keepOutput(ctx, a, res.failure, "")
 			reason = fmt.Sprintf("%s fails at %.12s without any task's change; see %s", r.Into, tip, f.Log)
+			if r.targetLock != nil && r.targetLock.Held() {
+				reason += "; while agents work, --test and --setup can check out the target only with --detach, or with --no-target-lock"
+			}
 			r.say("Paused until the base passes: %s\n%s", reason, display.Lines(f.Output))
 		}
 		paused = true

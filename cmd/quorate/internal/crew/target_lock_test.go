@@ -67,6 +67,29 @@ func TestAgentThatWantsTheTargetStopsNoOtherMerge(t *testing.T) {
 	f.await(slow, backlog.Merged)
 }
 
+func TestPauseNamesTheLockThatMayCauseIt(t *testing.T) {
+	f := newFixture(t)
+	f.Test = "git worktree add -q base night && git worktree remove base"
+	began := make(chan struct{})
+	f.agent("a", 2, func(ctx context.Context, turn driver.Turn) driver.Outcome {
+		wait := began
+		if firstLine(turn.Prompt) == "touch slow" {
+			close(began)
+			wait = nil
+		}
+		select {
+		case <-wait:
+		case <-ctx.Done():
+		}
+		return f.obey(ctx, turn)
+	})
+	f.add("touch slow")
+	quick := f.add("touch quick")
+	f.start(f.Config)
+	f.await(quick, backlog.Waiting)
+	f.expectItem(quick, backlog.Waiting, "--no-target-lock")
+}
+
 func TestReportNamesCommitsThatBypassedTheQueue(t *testing.T) {
 	for name, move := range map[string]string{
 		"update-ref":  "git update-ref refs/heads/night HEAD",

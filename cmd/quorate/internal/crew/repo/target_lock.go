@@ -88,6 +88,13 @@ func (l *TargetLock) add(ctx context.Context, tip string) error {
 	return err
 }
 
+// Held reports whether the lock has a holder.
+func (l *TargetLock) Held() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.holders > 0
+}
+
 // Release removes a holder. After an error, [Repo.UnlockTargets] can delete the worktree.
 func (l *TargetLock) Release(ctx context.Context) error {
 	l.mu.Lock()
