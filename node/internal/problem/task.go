@@ -15,7 +15,7 @@ var (
 	badTaskID = declare(entry{
 		code: "bad_task_id", status: 400, layer: 5, retry: api.RetryNo,
 		meaning: "The task ID is malformed, or no task has the idempotency key that was used in its place.",
-		hint:    "use the ID returned by submit: the letter t followed by 26 characters; an SDK's handle also accepts an idempotency key, so there no task has this ID or key",
+		hint:    "use the ID returned by submit: the letter t followed by 26 characters; from an SDK's handle, this error means that no task has this ID or idempotency key",
 	})
 	invalidTask = declare(entry{
 		code: "invalid_task", status: 422, layer: 5, retry: api.RetryNo,

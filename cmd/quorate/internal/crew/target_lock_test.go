@@ -69,7 +69,8 @@ func TestAgentThatWantsTheTargetStopsNoOtherMerge(t *testing.T) {
 
 func TestPauseNamesTheLockThatMayCauseIt(t *testing.T) {
 	f := newFixture(t)
-	f.Test = "git worktree add -q base night && git worktree remove base"
+	f.sh(f.root, "git branch night")
+	f.Test += " && git worktree add -q base night && git worktree remove base"
 	began := make(chan struct{})
 	f.agent("a", 2, func(ctx context.Context, turn driver.Turn) driver.Outcome {
 		wait := began

@@ -132,6 +132,9 @@ func (e *end) resolveSource(ctx context.Context, sent *api.TaskSpec, key string)
 func (e *end) completeCopy(c *api.NewCopy) api.TaskSpec {
 	copied := c.Task
 	copied.CreatorTaskID = "" // see resolveSource
+	copied.Input = e.escapedIfItFits(copied.Input)
+	copied.Context = e.escapedIfItFits(copied.Context)
+	copied.Verify = e.escapedIfItFits(copied.Verify)
 	if copied.Deadline != nil {
 		byOrigin := e.r.Cfg.Now().Add(time.Duration(c.SecondsLeft * float64(time.Second)))
 		if byOrigin.Sub(*copied.Deadline).Abs() > maxClockSkew {

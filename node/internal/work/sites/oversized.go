@@ -4,7 +4,9 @@ package sites
 // sizes instead. The node still decides, by its current limit, so the task ends as if the payload had crossed.
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 
 	"github.com/quorate/quorate/ledger"
@@ -27,6 +29,17 @@ func (s *Service) checkSize(field string, size int) *api.Error {
 		return nil
 	}
 	return problem.PayloadTooLarge(field, size, s.r.MaxPayloadBytes)
+}
+
+// escapedIfItFits returns a value with HTML escapes, unless they would make it exceed the limit. Links of some releases
+// escape and others do not, but a copy's request must have one digest, because only that identifies an erased copy.
+func (s *Service) escapedIfItFits(value json.RawMessage) json.RawMessage {
+	var escaped bytes.Buffer
+	json.HTMLEscape(&escaped, value)
+	if escaped.Len() == len(value) || escaped.Len() > s.r.MaxPayloadBytes {
+		return value
+	}
+	return escaped.Bytes()
 }
 
 // refuseCopy returns the rejection of a copy whose payload was withheld, or nil. The text is that of the carrier's step.
