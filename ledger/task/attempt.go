@@ -200,6 +200,9 @@ func (t *Tasks) inquiryAfter(e *entry, c *EndAttempt) Inquiry {
 	}
 	if c.Observed == ObservedUnknown {
 		q.ActiveMillis = q.RetryMillis // its request may still be in flight
+		if c.DelayMillis > 0 && t.journal.Rules >= shard.Format9 {
+			q.ActiveMillis += t.clockAllowance()
+		}
 	}
 	// A release does not refund an attempt that the cluster has already ended. A best_effort task
 	// runs again only if the holder asks for that, not because its worker stopped.

@@ -64,3 +64,38 @@ func TestFailureOfAnEffectStillRollsBackItsSession(t *testing.T) {
 		}
 	}
 }
+
+func TestReportedDelayAllowsForAClockStep(t *testing.T) {
+	for _, c := range []struct {
+		format      uint8
+		delay, want int64 // want is how long after the report a "no" starts to count
+	}{
+		{shard.Format8, 5000, 5000},
+		{shard.Format9, 5000, 5000 + unrecordedJumpMillis},
+		{shard.Format9, 0, 0},
+	} {
+		p := newReplica(t)
+		const now = 1_000_000
+		id := shard.NewTaskID(1, now, 1)
+		index := uint64(0)
+		apply := func(command shard.Command) Task {
+			index++
+			if o, _ := p.s.Apply(shard.At{Index: index, Term: 1, TimeMillis: now}, command.Append(nil), nil); o.Code != shard.OK {
+				t.Fatalf("%T: %+v", command, o)
+			}
+			x, _, _ := p.s.Task(id)
+			return x
+		}
+		apply(&shard.AuditFormat{Version: shard.AuditFormatNow})
+		apply(&shard.Format{Version: c.format})
+		spec := testSpec()
+		spec.Guarantee = shard.ExactlyOnce
+		spec.Key = "k"
+		apply(&Declare{ID: id, Spec: spec, Terms: Terms{Verify: Hook{Action: "check", Target: "card"}}})
+		held := apply(&Lease{ID: id, Agent: "w"})
+		x := apply(&EndAttempt{Fail: Fail{ID: id, Agent: "w", Epoch: held.Epoch, Retryable: true}, Observed: ObservedUnknown, DelayMillis: c.delay})
+		if got := max(x.Txn.Inquiry.ActiveMillis-now, 0); got != c.want {
+			t.Errorf(`format %d, delay %d: a "no" counts after %d ms, want %d`, c.format, c.delay, got, c.want)
+		}
+	}
+}

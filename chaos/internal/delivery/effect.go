@@ -29,16 +29,12 @@ type holder struct {
 }
 
 // effectLeased checks that no earlier holder can have acted, and then performs the new holder's attempt.
-func (j *job) effectLeased(now time.Time, epoch uint64, until time.Time, clocksAreRight bool) *api.Settlement {
+func (j *job) effectLeased(now time.Time, epoch uint64, until time.Time) *api.Settlement {
 	if !j.approved {
 		j.violation(ruleApproval, "is leased without an approval")
 	}
 	for _, h := range j.holders {
-		tolerance := clockResolution
-		if j.ending == postpones && h == j.holders[0] && !clocksAreRight {
-			tolerance = ledgerSkew
-		}
-		if h.epoch < epoch && !h.cleared && j.lastNo.Add(tolerance).Before(h.activeUntil) {
+		if h.epoch < epoch && !h.cleared && j.lastNo.Add(clockResolution).Before(h.activeUntil) {
 			j.violation(j.rule, "runs again without evidence about epoch %d, whose holder could act until %s", h.epoch, h.activeUntil.Format("15:04:05.000"))
 		}
 	}

@@ -17,10 +17,6 @@ import (
 // clockResolution allows for the ledger's rounding of times.
 const clockResolution = 2 * time.Millisecond
 
-// ledgerSkew equals the node's clock.Tolerance. A smaller step of ledger time, as when a wrong clock is corrected or a node
-// reconnects, is not recorded, so it postpones no wait.
-const ledgerSkew = 2 * time.Second
-
 // job is the model of one task. It decides what the task's holders, hooks and person do, and checks what they see.
 // Its methods do no I/O, and take the time as an argument. Call them through [job.with].
 type job struct {
@@ -93,7 +89,7 @@ func (j *job) leased(now time.Time, lease *api.Lease, until time.Time, clocksAre
 	j.note(now, "attempt %d has the epoch %d until %s", lease.Attempt, lease.Epoch, until.Format("15:04:05.000"))
 	j.identify(lease.TaskID)
 	if j.isEffect() {
-		return j.effectLeased(now, lease.Epoch, until, clocksAreRight)
+		return j.effectLeased(now, lease.Epoch, until)
 	}
 	if earliest, known := j.retryAt[lease.Attempt]; known && clocksAreRight {
 		j.checks.Checked(ruleBackoff)
