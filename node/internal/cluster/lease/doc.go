@@ -52,10 +52,18 @@
 // waits.go keeps repeated releases out of the log, and ration.go limits all repeated attempts while the disk is short.
 // holds_isolation.go separates the tasks that keep losing their agent.
 //
+// # Retries on a nearly full disk
+//
+// Each retry writes to the log, so a shard rations retries beyond 15/16 of the disk budget, below half of the reserve,
+// or once followers lack space. A task needs one credit to return to its queue after a logged release, failure or sleep.
+// The shard starts with 1,024 credits, and spends them by priority. It earns 16 for each finished task, and one every
+// 30 s. Below 12 MiB of free space, that interval doubles with each credit, up to an hour.
+//
 // # Isolation after crashes
 //
 // docs/reference/attempts.md says when a task starts apart or runs alone.
 //
+//   - A worker first starts one task that runs apart. Each such task that ends or runs for 5 s lets two more start.
 //   - An isolated task gives a free slot to up to 15 tasks of a higher priority, and waits at most 30 s longer for
 //     them to end.
 //   - Isolated tasks start in the order of their priority, but exclude each other at any priority.
