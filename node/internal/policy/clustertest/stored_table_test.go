@@ -131,30 +131,66 @@ func TestEveryStoredKindHasAnEntryAndAnExample(t *testing.T) {
 
 const storedKindsIntroduction = `# Stored data
 
-The tables list every kind of stored row, and how each operation treats it. A dash means that the operation does not apply.
+The tables list every kind of row that a cluster stores, and how each operation treats it. For example, a fleet's purge, an erasure and retention each delete a ` + "`step`" + ` together with its task. The step counts towards the fleet's quota, and a backup restores it.
 
-| Column | Meaning |
+## Legend
+
+| Column | Question |
 |---|---|
-| Purge | How ` + "`fleet remove --purge`" + ` deletes a fleet's rows. Only those marked "kept" stay, with the audit log. |
-| Erasure | The [erasure](erased-data.md) that deletes the row's text. |
-| Retention | When the row is deleted without a request. "Newest" means that old rows make room for new ones. |
-| Quota | "Stored bytes" count towards the fleet's ` + "`max_stored_bytes`" + `. For an own limit, see [Limits](limits.md). |
-| Backup | A backup has every row. A restored cluster replaces those marked "reset". |
-| Rescue | How a [rescue](../operate/troubleshooting.md#rescue-a-single-node) reports or repairs a lost row. A "warning" names only the damaged files. |
+| Purge | How does ` + "`fleet remove --purge`" + ` delete a fleet's rows? |
+| Erasure | Which [erasure](erased-data.md) deletes the row's text? |
+| Retention | When is the row deleted without a request? |
+| Quota | What limits the size of these rows? |
+| Backup | A backup has every row. What does a restore do with it? |
+| Rescue | How does a [rescue](../operate/troubleshooting.md#rescue-a-single-node) report or repair a lost row? |
+
+| Column | Value | Meaning |
+|---|---|---|
+| Purge | with its task | The row is deleted with its task. |
+| Purge | with its owner | The row is deleted with the key or object that it belongs to, such as a budget's account with the budget. |
+| Purge | by its command | The purge calls the same API operation as the command that deletes such an object. |
+| Purge | as a resource | The purge deletes the row with the general operation for resources. |
+| Purge | deleted | The purge deletes the row directly. |
+| Purge | awaited | The shard's leader deletes the row once its schedule or limit is gone, and the purge waits for that. |
+| Purge | kept | The row stays, as the audit log does. |
+| Purge | no fleet | The row belongs to no fleet, so the purge ignores it. |
+| Erasure | with its task | Erasing the row's task deletes the text. |
+| Erasure | with its key | Erasing the key of a keyed workflow deletes the text. |
+| Erasure | - | The row has no text of a task or a key. |
+| Retention | with its task | The row is deleted when its task's retention ends. |
+| Retention | as a key | The row is kept for as long as an idempotency key. |
+| Retention | own lifetime | The row has an expiry of its own, such as a reservation's. |
+| Retention | while in use | The row is deleted once it is no longer needed, such as an ` + "`open_task`" + ` when the task finishes. |
+| Retention | newest | The newest rows are kept, and old rows make room for new ones. |
+| Retention | - | The row stays until a request deletes it. |
+| Quota | stored bytes | The row counts towards its fleet's ` + "`max_stored_bytes`" + `. |
+| Quota | own limit | The kind has a limit of its own; see [Limits](limits.md). |
+| Quota | - | The limits of other kinds also bound this kind. |
+| Backup | restored | The restored cluster has the backup's rows. |
+| Backup | reset | The restored cluster replaces the backup's rows with its own. |
+| Rescue | task counted | The row's task is lost. The report gives the number of lost tasks. |
+| Rescue | task named | The row's task is incomplete. The report gives its ID. |
+| Rescue | counted | The report gives the number of lost rows of this kind. |
+| Rescue | rebuilt | The rescue rebuilds the row from other rows. |
+| Rescue | warning | The report names only the damaged files, and not the lost rows. |
 `
 
 func TestReferenceOfStoredKinds(t *testing.T) {
+	columns := []string{"Kind", "Purge", "Erasure", "Retention", "Quota", "Backup", "Rescue"}
 	page := storedKindsIntroduction
 	var place shard.Place
 	for _, k := range shard.StoredKinds {
 		if k.Place != place {
 			place = k.Place
-			page += "\n## " + string(place) + "\n" + refpage.Header("Kind", "Purge", "Erasure", "Retention", "Quota", "Backup", "Rescue")
+			page += "\n## " + string(place) + "\n" + refpage.Header(columns...)
 		}
 		cells := []string{refpage.Code(k.Name), string(k.Purge), string(k.Erasure), string(k.Retention), string(k.Quota), string(k.Backup), string(k.Rescue)}
 		for i := range cells {
 			if cells[i] == "" {
 				cells[i] = "-"
+			}
+			if i > 0 && !strings.Contains(storedKindsIntroduction, "| "+columns[i]+" | "+cells[i]+" |") {
+				t.Errorf("%s has the value %q in the column %s, want a value that the legend defines", k.Name, cells[i], columns[i])
 			}
 		}
 		page += refpage.Row(cells...)
