@@ -10,12 +10,12 @@ import (
 	"testing"
 )
 
-// readmeSteps returns the commands of the README's first task, which has the syntax of a tutorial.
+// readmeSteps returns the commands of the README's first task and workflow, which have the syntax of a tutorial.
 func readmeSteps(t *testing.T) []step {
 	page, err := os.ReadFile("../README.md")
 	must(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Your first task\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	section, _, _ = strings.Cut(section, "\n## Run a cluster\n")
 	steps, err := parse(section)
 	must(t, err)
 	return steps
@@ -39,5 +39,8 @@ func TestTourAfterReadme(t *testing.T) {
 	// The reader has not installed the binary.
 	installed := filepath.Join(filepath.Dir(s.dir), "bin")
 	must(t, os.Rename(installed, filepath.Join(s.dir, "bin")))
+
+	// The workflow imports the Python SDK from the clone.
+	must(t, os.Symlink(filepath.Join(filepath.Dir(s.dir), "quorate", "node"), filepath.Join(s.dir, "node")))
 	must(t, s.run(steps))
 }
