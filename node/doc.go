@@ -163,8 +163,7 @@
 // relieve three costs:
 //
 //   - Proxied calls are recorded in the control shard, which is on every node. A record has about 115 bytes, and the
-//     leader sends it to 47 followers. Its 1 Gbit/s link is therefore full at about 23,000 calls a second, which is
-//     230,000 agents with one call every 10 s.
+//     leader sends it to 47 followers. Its 1 Gbit/s link is therefore full at about 23,000 calls a second.
 //   - Every node knows every agent.
 //   - Dispatch involves all nodes. Notices of queue depths grow with the square of the nodes, and an agent that
 //     reconnects queries every shard.

@@ -74,8 +74,8 @@
 //
 // Three stores in one process, on two cores with a real disk, commit about 500,000 128-byte commands/s with 8,192 in flight
 // and 90,000/s with 64. A single command takes 0.41 ms at p50 (go test -bench .).
-// The leader sends entries before its own fsync completes, which saves a round trip. Compared with a goroutine per shard,
-// engines cut task completion latency from 12.6 to 8.0 ms at p50 and from 49 to 30 ms at p99 (three nodes, 2,000 tasks/s).
+// The leader sends entries before its own fsync completes, which saves a round trip. Engines complete tasks with lower
+// latency than a goroutine per shard.
 //
 // # Limitations
 //

@@ -36,8 +36,8 @@
 //
 // Unfinished tasks are entries in a slab. Frequently used fields are decoded. The rest stay
 // in an immutable encoded spec, which readers may retain. Bloom filters over keys and old
-// IDs (3 bytes each) avoid a checkpoint read per submit, which would cost 40% of throughput.
-// Writes are batched into checkpoints, because each key costs 2 µs per replica.
+// IDs (3 bytes each) avoid a checkpoint read per submit, which would lower throughput.
+// Writes are batched into checkpoints, because each written key costs CPU time on every replica.
 // Large payloads and most waiting tasks are only on disk; see store_payload.go and store_paging.go.
 // [Tasks.Find] searches through summaries of blocks of tasks; see store_summary.go.
 //
