@@ -4,6 +4,7 @@
 // A script has a fleet of its own, and a worker that speaks the HTTP protocol without an SDK. Its expectations hold
 // whichever leases and responses are lost. It starts once the cluster has the newest ledger format. A restore starts it
 // again in a new fleet, unless it had ended before the backup. A wrong clock abandons the scripts that compare times.
+// To limit its CPU time, a seed omits a fifth of the scripts. Any two consecutive seeds run all of them.
 //
 // # Rules
 //
@@ -14,6 +15,11 @@
 //   - question: Only the addressee answers, within the schema, and the first answer stays.
 //   - race: A sleep does not end early, and a withdrawn wait consumes no signal.
 //   - continuation: A continued task loses its steps, and keeps its unread signals and the keys of those that it read.
+//   - revision: A run keeps its revision in a retry or a fork. Only a run that has not begun takes the worker's.
+//   - callback: Only a saved ticket delivers, each body once and in order, up to the limit of unread calls.
+//   - callback-retry: A job that runs again has a new URL, and gets no call of the earlier one.
+//   - callback-effect: A retry or fork does not replace a URL that an effect has received.
+//   - progress-ticket: A progress ticket reads its task's published values, and no step, result or file.
 //   - file: A file is stored whole, and once.
 //   - lock, loan: A workflow's lock outlasts its leases, is lent only to its child, and ends with the task.
 //   - keyed: A key's state has each message once and in order, until it is deleted.
@@ -26,12 +32,19 @@
 //   - abandoned-children: A parent that ends while its children are still being created cancels all of them.
 //   - rewind: A retry or fork repeats exactly the steps from the chosen one, and keeps the signals.
 //   - undo, session: A rollback runs each undo once, newest first, stops at a failure, and spares other sessions.
+//   - undo-key: The key of a payment's undo is independent of the workflow's ID, and each payment has its own undo.
 //   - dependencies: A task starts after all its dependencies, and ends without running if one fails.
 //   - dead-letters: Retries end at their limit, and a bulk operation changes only the tasks that it selects.
+//   - retry-once: A repeated retry request starts nothing, at any node, although its task has failed again.
+//   - output-patch: A patch within its limit stays with its result, until that is erased.
 //   - approval: A task runs only after enough people other than its submitter have approved it.
 //   - erasure: An erased tree keeps no text, and another tree loses none.
 //   - retention: A finished task is deleted, but not early. The keys of effects, dead letters and open trees stay.
 //     Without an extension, an open session keeps no task.
+//   - retention-relatives: An open session or dependent keeps a task for at most the extension. A partial session shows a gap.
+//   - customer-tree, customer-session: Every task that a customer's task causes in its fleet has that customer.
+//   - customer-keys, customer-keyed: No key or filter reaches another customer's task or state.
+//   - customer-override: An override changes only its own amounts, for one customer, and outlasts a change of the budget.
 //   - deadline: Deadlines and delays pass, but not early.
 //   - pause, limit: A task starts when no pause covers it and its limit has room, and not before.
 //   - reservations: Conflicting requests are granted one at a time, in order, with rising epochs.
@@ -42,8 +55,10 @@
 //   - schedule-times: Each time fires once, except those of a pause and those after a deletion.
 //   - schedule-missed, schedule-overlap: Each time has one recorded outcome, and none fires beside an open task.
 //   - schedule-catch-up: A time that is caught up waits for a late task, and is not skipped as an overlap.
+//   - schedule-backfill: A past time that is triggered has one task, with the schedule's customer.
 //   - link-payload, link-retry, link-cancel: A task has one copy, and both end alike.
 //   - link-retention: A cancelled task is deleted, but its copy is cancelled first.
+//   - link-reused-key: A key that its origin has forgotten runs again, and each copy has its original's customer.
 //   - link-pause: The hub's pause holds at the site.
 //   - link-effect: An uploaded effect needs the hub's approval. If it is unknown, both clusters wait for a person.
 //   - link-tokens: A link file works until its site is replaced or removed.

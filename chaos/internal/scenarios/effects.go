@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"encoding/json"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -161,4 +162,40 @@ func (s *scenario) resolution() {
 		_, _ = s.admin.Resolve(s.ctx, id, api.Resolution{As: as, Evidence: "the statement", Epoch: epoch}) // the next wait checks its effect
 	}
 	s.await(id, "completed")
+}
+
+// undoKey rolls a workflow back twice, with a retry in between. The undo of its payment takes its key from the payment, and not
+// from the workflow's ID. Each payment still gets a refund of its own.
+func (s *scenario) undoKey() {
+	s.allowEffects()
+	s.serve(func(a *attempt) any {
+		if a.Target != "main" {
+			return true
+		}
+		a.saveUndo("work")
+		a.value("work")
+		a.saveUndo("pay")
+		payment := a.payment("pay", "account")
+		payment.Task.IdempotencyKey = "order"
+		a.wait(payment)
+		a.value("paid")
+		return a.wait(signalStep("never#1")).Value
+	})
+	id := s.submit("main")
+	for round := 1; round <= 2; round++ {
+		if round > 1 {
+			s.retry(id)
+		}
+		s.eventually("payments", func() any { return s.runsOf("main/paid")[0] }, round)
+		s.cancel(id)
+		s.await(id, "rolled_back")
+	}
+	for target, want := range map[string]string{"undo-pay": "[completed false completed false]", "undo-work": "[completed true completed true]"} {
+		var got []any
+		for _, t := range s.list(api.TaskFilter{Target: target}) {
+			got = append(got, t.State, strings.Contains(t.IdempotencyKey, id))
+		}
+		s.expect("the state of each "+target+", and whether its key has the workflow's ID", got, want)
+	}
+	s.expect("the payments", s.targets(api.TaskFilter{Target: "pay"}), "[pay pay]")
 }

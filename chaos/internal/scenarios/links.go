@@ -138,6 +138,20 @@ func (s *scenario) linkRetention() {
 	s.eventually("the original is deleted", func() any { return codeOf(errOf(s.admin.Task(s.ctx, id, 0))) }, "task_not_found")
 }
 
+// linkReusedKey purges a customer's task at its origin, and submits its key again for another customer. The new task must run,
+// although the receiver still has the earlier copy.
+func (s *scenario) linkReusedKey() {
+	r := s.routes()[s.rng.IntN(2)]
+	s.serveAs(r.receiver.Client, r.agent, func(a *attempt) any { return a.Customer })
+	for _, customer := range []string{"ann", "bob"} {
+		id := s.send(r, "reused", forCustomer(customer), func(t *api.TaskSpec) { t.Input = jsonOf(customer) })
+		s.expect("the copy's customer", s.awaitAt(r.origin.Client, id, "completed").Result, jsonOf(customer))
+		original := api.TaskFilter{FleetID: r.origin.Fleet, Action: r.action, Target: s.fleet, Customer: &customer}
+		must(r.origin.Client.Bulk(s.ctx, original, api.BulkRequest{Verb: api.BulkPurge, Reason: "clean-up"}, nil))
+	}
+	s.expect("the copies", len(s.copies(r, r.action)), 2)
+}
+
 // linkPause pauses a capability at the hub after the site has taken its task.
 func (s *scenario) linkPause() {
 	r := s.routes()[0]

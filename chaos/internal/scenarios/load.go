@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,10 @@ import (
 
 // ruleStable is the rule that outlasts the scripts. Every other rule has the name of its script.
 const ruleStable = "stable"
+
+// A seed omits one in rotation scripts, and the next seed omits others. The number is prime to those by which the
+// simulations choose their variants, so every script meets every variant.
+const rotation = 5
 
 // script is one use of a feature, with its expected outcome.
 type script struct {
@@ -40,6 +45,11 @@ var scripts = []script{
 	{"question", (*scenario).question, nothing},
 	{"race", (*scenario).race, nothing},
 	{"continuation", (*scenario).continuation, nothing},
+	{"revision", (*scenario).revision, nothing},
+	{"callback", (*scenario).callback, nothing},
+	{"callback-retry", (*scenario).callbackRetry, nothing},
+	{"callback-effect", (*scenario).callbackEffect, nothing},
+	{"progress-ticket", (*scenario).progressTicket, rightClocks},
 	{"file", (*scenario).file, nothing},
 	{"lock", (*scenario).lock, nothing},
 	{"children", (*scenario).children, nothing},
@@ -54,12 +64,21 @@ var scripts = []script{
 	{"gate", (*scenario).gate, nothing},
 	{"keyed", (*scenario).keyed, nothing},
 	{"undo", (*scenario).undo, nothing},
+	{"undo-key", (*scenario).undoKey, nothing},
 	{"session", (*scenario).session, nothing},
 	{"dependencies", (*scenario).dependencies, nothing},
 	{"dead-letters", (*scenario).deadLetters, nothing},
+	{"retry-once", (*scenario).retryOnce, nothing},
+	{"output-patch", (*scenario).outputPatch, nothing},
 	{"approval", (*scenario).approval, nothing},
 	{"erasure", (*scenario).erasure, nothing},
 	{"retention", (*scenario).retention, nothing},
+	{"retention-relatives", (*scenario).retentionRelatives, nothing},
+	{"customer-tree", (*scenario).customerTree, nothing},
+	{"customer-keys", (*scenario).customerKeys, nothing},
+	{"customer-keyed", (*scenario).customerKeyed, nothing},
+	{"customer-session", (*scenario).customerSession, nothing},
+	{"customer-override", (*scenario).customerOverride, nothing},
 	{"deadline", (*scenario).deadline, rightClocks},
 	{"pause", (*scenario).pause, nothing},
 	{"limit", (*scenario).limit, nothing},
@@ -73,10 +92,12 @@ var scripts = []script{
 	{"schedule-missed", (*scenario).scheduleMissed, rightClocks},
 	{"schedule-overlap", (*scenario).scheduleOverlap, rightClocks},
 	{"schedule-catch-up", (*scenario).scheduleCatchUp, rightClocks},
+	{"schedule-backfill", (*scenario).scheduleBackfill, nothing},
 	{"link-payload", (*scenario).linkPayload, link},
 	{"link-retry", (*scenario).linkRetry, link},
 	{"link-cancel", (*scenario).linkCancel, link},
 	{"link-retention", (*scenario).linkRetention, link},
+	{"link-reused-key", (*scenario).linkReusedKey, link},
 	{"link-pause", (*scenario).linkPause, link},
 	{"link-effect", (*scenario).linkEffect, link},
 	{"link-tokens", (*scenario).linkTokens, link},
@@ -97,7 +118,7 @@ type Config struct {
 	Report func(rule, format string, args ...any)
 }
 
-// Load runs each script to its end once. Only one goroutine may call its methods at a time.
+// Load runs each of its seed's scripts to its end once. Only one goroutine may call its methods at a time.
 type Load struct {
 	cfg     Config
 	admin   *client.Client
@@ -112,14 +133,16 @@ type Load struct {
 
 // Start starts the scripts. Call Close to stop them.
 func Start(ctx context.Context, cfg Config) *Load {
-	selected := slices.DeleteFunc(slices.Clone(scripts), func(s script) bool { return !cfg.supports(s.needs) })
+	supported := slices.DeleteFunc(slices.Clone(scripts), func(s script) bool { return !cfg.supports(s.needs) })
 	rules := []string{ruleStable}
-	for _, s := range selected {
+	for _, s := range supported {
 		rules = append(rules, s.name)
 	}
 	l := &Load{cfg: cfg, admin: cfg.Client(client.Config{}), checks: tally.New("scenarios", rules...), rng: rand.New(rand.NewPCG(cfg.Seed, 0))}
-	for _, s := range selected {
-		l.start(ctx, s)
+	for i, s := range supported {
+		if uint64(i)%rotation != cfg.Seed%rotation {
+			l.start(ctx, s)
+		}
 	}
 	return l
 }
@@ -143,7 +166,7 @@ func (l *Load) start(ctx context.Context, script script) {
 	s.ctx, s.stop = context.WithCancel(ctx)
 	l.current = append(l.current, s)
 	delay := time.Duration(l.rng.Int64N(int64(l.cfg.Spread)))
-	if script.needs == rightClocks || script.name == "retention" { // they need an early start to end in time
+	if script.needs == rightClocks || strings.HasPrefix(script.name, "retention") { // they need an early start to end in time
 		delay /= 8
 	}
 	l.running.Go(func() {

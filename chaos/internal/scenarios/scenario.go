@@ -186,18 +186,23 @@ func (s *scenario) sleep(d time.Duration) {
 }
 
 // spec returns a task whose retries outlast the faults. Its key is its target, so scripts share keys across fleets.
-func (s *scenario) spec(target string) api.TaskSpec {
-	return api.TaskSpec{FleetID: s.fleet, Action: action, Target: target, IdempotencyKey: target, LeaseSeconds: leaseDuration.Seconds(),
+func (s *scenario) spec(target string, options ...func(*api.TaskSpec)) api.TaskSpec {
+	spec := api.TaskSpec{FleetID: s.fleet, Action: action, Target: target, IdempotencyKey: target, LeaseSeconds: leaseDuration.Seconds(),
 		RetryPolicy: &api.RetryPolicy{MaxRetries: new(50), InitialDelaySeconds: 0.2, MaxDelaySeconds: 1}}
-}
-
-// submit submits the task that spec returns, after applying the options to it.
-func (s *scenario) submit(target string, options ...func(*api.TaskSpec)) (id string) {
-	spec := s.spec(target)
 	for _, apply := range options {
 		apply(&spec)
 	}
-	return must(s.admin.Submit(s.ctx, spec)).TaskID
+	return spec
+}
+
+// submit submits the task that spec returns.
+func (s *scenario) submit(target string, options ...func(*api.TaskSpec)) (id string) {
+	return must(s.admin.Submit(s.ctx, s.spec(target, options...))).TaskID
+}
+
+// trySubmit is submit for a task that the cluster should refuse.
+func (s *scenario) trySubmit(target string, options ...func(*api.TaskSpec)) error {
+	return errOf(s.admin.Submit(s.ctx, s.spec(target, options...)))
 }
 
 func (s *scenario) task(id string) api.Task { return must(s.admin.Task(s.ctx, id, 0)) }

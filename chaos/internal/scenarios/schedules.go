@@ -149,3 +149,31 @@ func (s *scenario) scheduleCatchUp() {
 	s.awaitFiring(schedule.Name)
 	check(s.admin.RemoveSchedule(s.ctx, s.fleet, schedule.Name))
 }
+
+// scheduleBackfill triggers past times of a customer's yearly schedule. Each time has one task, apart from an extra run.
+func (s *scenario) scheduleBackfill() {
+	schedule := s.tickSchedule("yearly", api.MissedNone, api.OverlapSkip)
+	schedule.Cron = "0 0 1 7 *"
+	schedule.Task.Customer = "ann"
+	s.serve(func(a *attempt) any {
+		var about struct{ Schedule api.ScheduledTime }
+		check(json.Unmarshal(a.Context, &about))
+		return fmt.Sprint(a.Customer, " ", about.Schedule.At.Year())
+	})
+	must(s.admin.PutSchedule(s.ctx, schedule))
+	trigger := func(year, day int, extra bool) (api.SubmitVerdict, error) {
+		at := time.Date(year, time.July, day, 0, 0, 0, 0, time.UTC)
+		return s.admin.TriggerSchedule(s.ctx, api.ScheduleTrigger{FleetID: s.fleet, Name: schedule.Name, Time: &at, Extra: extra})
+	}
+	first := must(trigger(1990, 1, false)).TaskID
+	second := must(trigger(1991, 1, false)).TaskID
+	extra := must(trigger(1990, 1, true)).TaskID
+	s.expect("an extra run is the time's own task", extra == first, false)
+	s.awaitResult(first, "ann 1990")
+	s.awaitResult(second, "ann 1991")
+	s.awaitResult(extra, "ann 1990")
+	s.expect("repeated triggers", []string{must(trigger(1990, 1, false)).TaskID, must(trigger(1990, 1, true)).TaskID}, []string{first, extra})
+	s.expectRefusal("a time that the schedule lacks", errOf(trigger(1990, 2, false)), "invalid_schedule")
+	s.expectRefusal("a future time", errOf(trigger(2990, 1, false)), "invalid_schedule")
+	check(s.admin.RemoveSchedule(s.ctx, s.fleet, schedule.Name))
+}

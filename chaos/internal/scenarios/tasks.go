@@ -2,14 +2,22 @@ package scenarios
 
 import (
 	"encoding/json"
+	"fmt"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
 )
 
 func after(ids ...string) func(*api.TaskSpec) { return func(t *api.TaskSpec) { t.After = ids } }
+
+func childOf(id string) func(*api.TaskSpec) { return func(t *api.TaskSpec) { t.ParentTaskID = id } }
+
+// unserved gives a task an action that no agent has.
+func unserved(t *api.TaskSpec) { t.Action = "unserved" }
 
 // dependencies joins a quick and a slow task, and lets a failure pass down a chain that is then retried.
 func (s *scenario) dependencies() {
@@ -147,47 +155,6 @@ func (s *scenario) erasure() {
 	s.keep("copies of the secret", copies)
 }
 
-// retention deletes finished tasks, but not an effect's key, a dead letter, an open task or that task's finished child.
-// Without an extension, an open session keeps no task.
-func (s *scenario) retention() {
-	must(s.admin.SetRetention(s.ctx, api.Retention{FleetID: s.fleet, TasksMillis: time.Minute.Milliseconds(), KeysMillis: time.Minute.Milliseconds(),
-		DeadLettersMillis: new(day.Milliseconds()), ExtensionMillis: new(int64(0))}))
-	s.allowEffects()
-	s.serve(func(a *attempt) any {
-		switch a.Target {
-		case "failed":
-			a.fail("broken")
-		case "parent":
-			return a.waitFor(2, a.child("child"), signalStep("end#1"))[0].Value
-		}
-		return a.Target
-	})
-	inSession := func(t *api.TaskSpec) { t.SessionID = "open" }
-	parent := s.submit("parent", inSession)
-	failed := s.submit("failed")
-	child := s.awaitStep(parent, "child").TaskID
-	s.await(child, "completed")
-	s.await(failed, "failed")
-	submitted := time.Now()
-	finished := s.submit("finished", inSession)
-	effect := s.submit("effect", asEffect)
-	for _, id := range []string{finished, effect} {
-		s.eventually("the finished task is deleted", func() any {
-			t, err := s.admin.Task(s.ctx, id, 0)
-			repeatable(err, "task_not_found")
-			return err != nil || t.Evicted
-		}, true)
-		early := time.Since(submitted) < time.Minute && !s.load.clocksWrong.Load() // a clock that is ahead ends the period
-		s.expect("the task was deleted early", early, false)
-	}
-	s.expect("the deleted effect's key", s.submit("effect", asEffect), effect)
-	s.keep("the deleted effect's key", func() any { return s.submit("effect", asEffect) })
-	s.expect("the result of an open parent's child", s.task(child).Result, `"child"`)
-	s.expect("dead letters", s.targets(api.TaskFilter{DeadLetters: true}), "[failed]")
-	s.signal(parent, "end", true)
-	s.expect("the parent's result", s.await(parent, "completed").Result, `"child"`)
-}
-
 // deadline times out a waiting and a suspended task, and starts a delayed one.
 func (s *scenario) deadline() {
 	due := time.Now().Add(4 * time.Second)
@@ -260,4 +227,58 @@ func (s *scenario) gate() {
 		t.Gate = jsonOf(api.Gate{Schema: []byte(`{"enum":["sloppy","good"]}`), Check: &api.Hook{Action: "review", MaxRetries: new(50)}})
 	})
 	s.awaitResult(id, "good")
+}
+
+// retryOnce retries a workflow that always fails, or its child, as often as a task remembers. It then repeats the oldest and
+// the newest request, which must start nothing.
+func (s *scenario) retryOnce() {
+	s.serve(func(a *attempt) any {
+		if a.Target == "main" {
+			a.wait(a.child("child"))
+		}
+		a.fail("broken")
+		return nil
+	})
+	id := s.submit("main")
+	s.await(id, "failed")
+	child := s.awaitStep(id, "child").TaskID
+	path := "/v1/tasks/" + []string{id, child}[s.rng.IntN(2)] + "/retry"
+	retry := func(number int) string {
+		header := http.Header{"Idempotency-Key": {fmt.Sprint("retry-", number)}}
+		if s.load.cfg.Secure {
+			header.Set("Authorization", "Bearer "+s.admin.Proxy("").Token)
+		}
+		s.expect("a retry", s.sendPlain(plainRequest{method: http.MethodPost, path: path, body: "{}", header: header}).code, accepted)
+		return fmt.Sprint(s.await(id, "failed").Epoch, s.await(child, "failed").Epoch)
+	}
+	var epochs string
+	for number := range task.MaxRetryRequests {
+		before := epochs
+		epochs = retry(number)
+		s.expect("a new retry has started nothing", epochs == before, false)
+	}
+	for _, number := range []int{0, task.MaxRetryRequests - 1} {
+		s.expect("the epochs after a repeated retry", retry(number), epochs)
+	}
+}
+
+// outputPatch completes tasks with the largest output patch, and with a larger one. Erasure deletes a patch with its result.
+func (s *scenario) outputPatch() {
+	result := jsonOf("result")
+	largest := s.randomText(api.MaxOutputPatchBytes(len(result)))
+	patches := map[string]string{"largest": largest, "larger": largest + "x", "erased": "secret"}
+	s.serve(func(a *attempt) any {
+		a.settle(api.Settlement{Verdict: api.VerdictComplete, Result: result, OutputPatch: patches[a.Target]})
+		return nil
+	})
+	ids := []string{s.submit("largest"), s.submit("larger"), s.submit("erased")}
+	for _, id := range ids {
+		s.expect("the result", s.await(id, "completed").Result, result)
+	}
+	must(s.admin.Erase(s.ctx, ids[2], "a request"))
+	stored := func() any {
+		return []string{s.task(ids[0]).OutputPatch, s.task(ids[1]).OutputPatch, s.task(ids[2]).OutputPatch}
+	}
+	s.expect("the patches", stored(), []string{largest, "", ""})
+	s.keep("the patches", stored)
 }

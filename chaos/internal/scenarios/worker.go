@@ -131,6 +131,19 @@ func (a *attempt) child(target string) api.StepRequest {
 	return api.StepRequest{Name: target, Task: &spec}
 }
 
+// saveUndo registers a task with the target undo-STEP as the undo of a step.
+func (a *attempt) saveUndo(step string) {
+	request := a.child("undo-" + step)
+	request.Name = step + api.UndoSuffix
+	request.Undo = true
+	a.save(request)
+}
+
+// publish publishes a value under the name phase.
+func (a *attempt) publish(value string) {
+	a.save(api.StepRequest{Name: "!publish:phase", Value: jsonOf(map[string]string{"phase": value}), Publish: true})
+}
+
 // outcomeOf returns a finished step's value, or else its error code.
 func outcomeOf(step api.Step) any {
 	if step.State == api.StepDone {

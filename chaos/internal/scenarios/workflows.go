@@ -145,10 +145,7 @@ func (s *scenario) undo() {
 	var repaired atomic.Bool
 	ending := []string{"fail", "cancel", "rollback"}[s.rng.IntN(3)]
 	undoable := func(a *attempt, name string) {
-		request := a.child("undo-" + name)
-		request.Name = name + api.UndoSuffix
-		request.Undo = true
-		a.save(request)
+		a.saveUndo(name)
 		a.value(name)
 	}
 	s.serve(func(a *attempt) any {
@@ -208,7 +205,6 @@ func (s *scenario) session() {
 		ids = append(ids, s.submit(task[0], inSession(task[1])))
 		s.await(ids[len(ids)-1], "completed")
 	}
-	unserved := func(t *api.TaskSpec) { t.Action = "unserved" }
 	ids = append(ids, s.submit("waiting", inSession("trip"), unserved), s.submit("dropped", inSession("dropped"), unserved), s.submit("kept", inSession("other"), unserved))
 	repeatable(errOf(s.admin.RollbackSession(s.ctx, "trip", api.SessionRollback{FleetID: s.fleet})), "nothing_to_roll_back", "in_progress")
 	must(s.admin.CancelSession(s.ctx, "dropped", api.SessionCancel{FleetID: s.fleet}))
