@@ -76,7 +76,7 @@ If the task's input is a JSON string, as with "submit --lines", QUORATE_TASK_INP
 
 The command inherits the agent's environment, but not its flags. To send a script's own quorate commands to the same cluster, set QUORATE_API or QUORATE_LOGIN instead of --api or --login.
 
-QUORATE_TASK_KEY is the task API key for the credential proxy; see "quorate help task-keys". Under an administrator's login, it contains a token for this agent alone, named task-keys, which is created once the cluster has a credential and revoked at exit. It is replaced every 7 days, and expires after 14.
+QUORATE_TASK_KEY is the task API key for the credential proxy; see "quorate help model-calls". Under an administrator's login, it contains a token for this agent alone, named task-keys, which is created once the cluster has a credential and revoked at exit. It is replaced every 7 days, and expires after 14.
 
 Output that is not JSON is stored as a JSON string, with invalid UTF-8 replaced by U+FFFD. It can be UTF-8 or UTF-16, with or without a byte-order mark; JSON in any other encoding fails the task. "task output" prints the original bytes.
 

@@ -95,7 +95,7 @@ func lookup(pages fs.FS, topic string) string {
 	topic = strings.Replace(withoutFolder(pages, topic), "#", "/", 1)
 	name, anchor, _ := strings.Cut(topic, "/")
 	name = strings.TrimSuffix(name, ".md")
-	if successor, moved := movedSections[name+"/"+anchor]; moved {
+	if successor, moved := movedSections[strings.TrimSuffix(name+"/"+anchor, "/")]; moved {
 		return lookup(pages, successor)
 	}
 	page := source(pages, name)

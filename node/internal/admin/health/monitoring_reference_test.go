@@ -22,7 +22,7 @@ import (
 const repositoryRoot = "../../../../"
 
 const alertsIntroduction = "# Alert rules\n\n" +
-	"These are the Prometheus rules of [alerts.yaml](../alerts.yaml); [the guide](../operate/alerts.md) shows how to install them. " +
+	"These are the Prometheus rules of [alerts.yaml](../alerts.yaml); [the guide](../operate/monitoring.md#prometheus-metrics-alerts-and-dashboard) shows how to install them. " +
 	"The severity `page` means that work is blocked or a side effect needs attention. A `ticket` can wait until the next working day.\n"
 
 func TestReferenceAlertRules(t *testing.T) {
@@ -55,7 +55,7 @@ func TestReferenceAlertRules(t *testing.T) {
 }
 
 const metricsIntroduction = "# Metrics\n\n" +
-	"Every node serves these [Prometheus metrics](../operate/alerts.md), and the standard `go_*` and `process_*` metrics, at `/metrics`. " +
+	"Every node serves these [Prometheus metrics](../operate/monitoring.md#prometheus-metrics-alerts-and-dashboard), and the standard `go_*` and `process_*` metrics, at `/metrics`. " +
 	"A metric's name includes its [layer](../start/layers.md); its labels are in braces. " +
 	"Names that end in `_total` are counters, and the others are gauges unless marked as histograms.\n\n" +
 	"- If a metric covers only the shards that a node leads, sum it over the nodes, or take the maximum of an age.\n" +

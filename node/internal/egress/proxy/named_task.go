@@ -26,7 +26,7 @@ import (
 	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
-const taskKeyHint = "use the task key as the API key (see quorate help task-keys), or name the task in the " + taskHeader + " header"
+const taskKeyHint = "use the task key as the API key (see quorate help model-calls/task-api-keys), or name the task in the " + taskHeader + " header"
 
 // leaseName returns the lease that a call names. Its epoch is 0 if the name comes from the header.
 func (c *call) leaseName() taskkey.Key {
@@ -228,7 +228,7 @@ func (n *Proxy) mayEscapeBudget(c *call, t *api.Task) bool {
 
 func (c *call) errNotHolder(name taskkey.Key) error {
 	return problem.CredentialNotYours.Errorf("the caller's lease on task %.64q has ended, or credential %s does not serve that task's agent or fleet", name.Task, c.name).
-		WithHint("stop working on that task; a client that outlives a task must send each attempt's own key, see quorate help task-keys")
+		WithHint("stop working on that task; a client that outlives a task must send each attempt's own key, see quorate help model-calls/task-api-keys")
 }
 
 func errUnconfirmed(task string) *api.Error {

@@ -138,7 +138,7 @@ The tables list every kind of row that a cluster stores, and how each operation 
 | Column | Question |
 |---|---|
 | Purge | How does ` + "`fleet remove --purge`" + ` delete a fleet's rows? |
-| Erasure | Which [erasure](erased-data.md) deletes the row's text? |
+| Erasure | Which [erasure](../govern/erasure.md) deletes the row's text? |
 | Retention | When is the row deleted without a request? |
 | Quota | What limits the size of these rows? |
 | Backup | A backup has every row. What does a restore do with it? |

@@ -7,7 +7,7 @@
 //
 // MCP agents send no heartbeats while they work, so each call extends the lease by 15 minutes.
 //
-// docs/reference/mcp-rules.md has the rules of the tools.
+// docs/develop/mcp.md has the rules of the tools.
 //
 // # Outcomes and verifiers
 //

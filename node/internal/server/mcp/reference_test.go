@@ -14,7 +14,7 @@ import (
 
 const toolsIntroduction = `# MCP tools
 
-These are the tools of the [MCP server](../develop/mcp.md), as it describes them to a model. [MCP rules](mcp-rules.md) has their details, and lists the resources.
+These are the tools of the [MCP server](../develop/mcp.md), as it describes them to a model. That page has their rules, and lists the resources.
 `
 
 // argumentSchema is the part of JSON Schema that the page shows.

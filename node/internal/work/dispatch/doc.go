@@ -16,9 +16,10 @@
 //
 // A task that prefers an agent waits in that agent's lane (affinity.go, lanes.go), which local takes and credits read
 // like any other queue. During an upgrade from ledger format 3 or earlier, a request replaces the credit
-// (remote_lease.go). docs/reference/affinity-rules.md has the rules of lanes as users see them.
+// (remote_lease.go). docs/develop/affinity.md has the rules of lanes as users see them.
 //
-// Within a fleet and priority, a task on the agent's own node can overtake one that is up to 100 ms older.
+// Within a fleet and priority, a task on the agent's own node can overtake one that is up to 100 ms older. A task in
+// the agent's lane can overtake one that is up to 10 s older.
 //
 // # Why each path exists
 //

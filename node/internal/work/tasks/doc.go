@@ -13,6 +13,11 @@
 // (admission.go), commits it to a shard and answers with a verdict. If the shard is full or has passed the task's key
 // on, one loop places the task elsewhere (placement.go).
 //
+// # Queries
+//
+// Lists and counts (query.go) search an index in memory (query_index.go). If the index outgrows an eighth of its
+// shard's share of the memory budget, searches by name scan the oldest tasks.
+//
 // # Tests
 //
 //   - An exactly_once effect is not repeated. Run "go test -tags e2e ./chaos -run TestEffectsHappenOnce".
