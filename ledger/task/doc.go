@@ -88,8 +88,8 @@
 //     depend on the cache, so its size may differ between nodes.
 //   - Counts, quotas and a change of leader use only the index. A list reads the tasks that may match, and does not
 //     keep them. A restart loads the index of a large backlog from compact rows; see store_stub_rows.go.
-//   - Each shard makes about 20,000 delayed tasks ready per second, so a larger number with one due time takes
-//     longer.
+//   - Each shard makes about 20,000 delayed tasks ready per second (2,048 per tick of 100 ms), so a larger
+//     number with one due time takes longer.
 //
 // Two rare events bring waiting tasks into memory until the next checkpoint, regardless of the memory budget. A
 // restore loads those with steps, limits, dependencies, approvals, hooks or the exactly_once guarantee. A clock step
