@@ -142,6 +142,22 @@ func (s *Scheduler) TakeFront(id Class, b Band, buf []Handle) (n int) {
 	return n
 }
 
+// TakeFirst is like [Scheduler.TakeFront], but also returns the front that it found, and never passes over that front. If
+// the first entry stands for a released handle that has left its lane, TakeFirst discards the entry and takes nothing.
+// It may also take nothing if it competes with another consumer. The queue was empty only if the front is the zero value.
+func (s *Scheduler) TakeFirst(id Class, b Band, buf []Handle) (n int, f Front) {
+	b = min(b, bands-1)
+	f, first := s.class(id).sharedFront(b)
+	if f.Queued == 0 || len(buf) == 0 {
+		return 0, f
+	}
+	from := source{classQueue: classQueue{first.front, first.id, b}}
+	if n = from.take(s, buf); n == 0 {
+		return 0, f
+	}
+	return n + s.TakeFront(id, b, buf[n:]), f
+}
+
 // TakeFront takes up to len(buf) handles, released or not, from the lanes of a class and band. It is lock-free.
 func (ls *Lanes) TakeFront(id Class, b Band, buf []Handle) (n int) {
 	for n < len(buf) {

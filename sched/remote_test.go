@@ -1,6 +1,7 @@
 package sched
 
 import (
+	"slices"
 	"sync"
 	"testing"
 )
@@ -55,6 +56,28 @@ func TestTakeFrontKeepsToItsQueue(t *testing.T) {
 	var buf [3]Handle
 	if n := s.TakeFront(class, 2, buf[:]); n != 2 || buf != [3]Handle{3, 1} {
 		t.Errorf("took %v", buf[:n])
+	}
+}
+
+func TestTakeFirstStopsAtAStaleTicket(t *testing.T) {
+	s := New(Config{})
+	class, ls := s.Class("vet:go"), s.NewLanes()
+	mustPush(t, ls, Item{Handle: 1, Class: class, ReadyMillis: 10}, 0).Release()
+	s.Push(2, class, 0, 20)
+	s.Push(3, s.Partition(class, 1), 0, 30)
+	var buf [3]Handle
+	ls.TakeFront(class, 0, buf[:])
+	if n, f := s.TakeFirst(class, 0, nil); n != 0 || f.Queued != 3 {
+		t.Errorf("without a buffer: took %d handles at %+v, want none of 3", n, f)
+	}
+	for _, want := range []struct {
+		millis  int64
+		handles []Handle
+	}{{10, nil}, {20, []Handle{2, 3}}, {0, nil}} {
+		n, f := s.TakeFirst(class, 0, buf[:])
+		if f.OldestMillis != want.millis || !slices.Equal(buf[:n], want.handles) {
+			t.Errorf("took %v at time %d, want %v at time %d", buf[:n], f.OldestMillis, want.handles, want.millis)
+		}
 	}
 }
 
