@@ -11,8 +11,10 @@ package dispatch
 //     because its slots are not atomic and are reused.
 //   - An unplanned take skips all stale entries. A call falls back on it after maxPlans or maxLatePlans, so stale entries
 //     hide no task.
+//   - Before format 9, a planned take skips them too, because a node of an earlier release has no such fallback.
 
 import (
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/internal/spec"
 	"github.com/quorate/quorate/sched"
 )
@@ -25,6 +27,9 @@ const frontPartition = spec.ControlShard
 func (d *Dispatcher) takeShared(class sched.Class, band sched.Band, buf []sched.Handle, missed bool) int {
 	s := d.router.Sched
 	for {
+		if missed && d.router.FormatOf(spec.ControlShard) < ledger.Format9 {
+			return s.TakeFront(class, band, buf)
+		}
 		if missed {
 			buf = buf[:1]
 		}

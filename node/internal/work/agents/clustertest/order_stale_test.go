@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -140,6 +141,21 @@ func TestSuspectYieldsToATaskBehindAStaleHandle(t *testing.T) {
 		c.Settle("a", held, api.Settlement{Verdict: "complete"})
 		if got := c.Lease("a"); got.TaskID != critical[1] {
 			t.Errorf("leased a task of priority %s, want the critical task", got.Priority)
+		}
+	})
+}
+
+// A node of an earlier release gives up after a few empty responses. While one may be a member, a leader therefore skips
+// stale handles at once.
+func TestStaleHandlesAreSkippedUnderAnEarlierFormat(t *testing.T) {
+	const latency = time.Millisecond
+	format := func(string) uint8 { return ledger.Format8 }
+	nodetest.Run(t, nodetest.Options{Nodes: 3, Shards: 2, Latency: latency, MaxFormat: format}, func(t *testing.T, c *nodetest.Cluster) {
+		n := staleQueues(t, c, 8)
+		began := time.Now()
+		got, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "a", WaitSeconds: 30})
+		if trips := time.Since(began) / (2 * latency); err != nil || len(got.Tasks) != 1 || trips > 2 {
+			t.Errorf("leased %d tasks (%v) in %d round trips, want one task in at most 2", len(got.Tasks), err, trips)
 		}
 	})
 }
