@@ -4,24 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/quorate/quorate/chaos/internal/crossing"
 	"github.com/quorate/quorate/node/api"
 )
 
-const (
-	// maxBacklogRounds limits the backlogs that [orderedBacklog] submits while the hub's leaders keep changing.
-	maxBacklogRounds = 5
-	// maxEarlyCommands allows for an outdated announcement of a queue, by which the hub merges the queues of its leaders.
-	// An origin with one shard, such as a site, needs no such allowance.
-	maxEarlyCommands = 1
-)
+// maxEarlyCommands allows for an outdated announcement of a queue, by which the hub merges the queues of its leaders.
+// An origin with one shard, such as a site, needs no such allowance.
+const maxEarlyCommands = 1
 
-// orderedBacklog checks that the copies of a backlog are queued in its order. That order holds only while the hub's shards
-// keep their leaders, which the hub rebalances some seconds after a node has started. A round with a change of
-// leader is therefore repeated, whatever its order was. The other rules apply to every round.
+// orderedBacklog checks that the copies of a backlog are queued in its order, even if the hub rebalances its leaders
+// meanwhile.
 func orderedBacklog(t *trial) {
 	t.hub.stable.RLock()
 	defer t.hub.stable.RUnlock()
@@ -29,36 +23,13 @@ func orderedBacklog(t *trial) {
 	if t.hub.cfg.Shards == 1 {
 		maxEarly = 0
 	}
-	for round := 1; round <= maxBacklogRounds && t.err == nil; round++ {
-		terms := hubTerms(t)
-		commands, uploads := drainBacklog(t)
-		if !maps.Equal(terms, hubTerms(t)) {
-			continue
-		}
-		t.do("compare the order", func(ctx context.Context) error {
-			return errors.Join(expectOrder(ctx, t.site.atSite, commands, maxEarly), expectOrder(ctx, t.site.atHub, uploads, 0))
-		})
-		if t.err == nil {
-			t.note = fmt.Sprintf("the oldest tasks were copied first, in round %d", round)
-		}
-		return
-	}
-	if t.err == nil {
-		t.err = fmt.Errorf("a leader of the hub changed in each of %d rounds", maxBacklogRounds)
-	}
-}
-
-// hubTerms returns the raft term of each of the hub's shards.
-func hubTerms(t *trial) map[uint32]uint64 {
-	terms := map[uint32]uint64{}
-	t.await("the hub reports its terms", func(ctx context.Context) error {
-		status, err := t.hub.admin.Cluster(ctx)
-		for _, s := range status.Shards {
-			terms[s.Shard] = s.Term
-		}
-		return err
+	commands, uploads := drainBacklog(t)
+	t.do("compare the order", func(ctx context.Context) error {
+		return errors.Join(expectOrder(ctx, t.site.atSite, commands, maxEarly), expectOrder(ctx, t.site.atHub, uploads, 0))
 	})
-	return terms
+	if t.err == nil {
+		t.note = "the oldest tasks were copied first"
+	}
 }
 
 // drainBacklog submits several batches in each direction while the link is down, and waits until they have ended.
