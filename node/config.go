@@ -217,7 +217,7 @@ type Config struct {
 	// log, at most ten per second. The samples let you replay the ranking with other weights.
 	// Default 100; negative disables sampling.
 	SampleLeases int
-	// FleetWeights sets each fleet's relative share of the agents that serve several fleets: 1 to
+	// FleetWeights sets each fleet's relative share of task starts on agents that serve several fleets: 1 to
 	// sched.MaxFleetWeight, default 1.
 	FleetWeights map[string]int
 	// FS is the file system for DataDir; default the operating system's. It must support locking

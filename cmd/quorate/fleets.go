@@ -38,7 +38,7 @@ type fleetPutCmd struct {
 	Name             string   `arg:"" help:"Fleet name. The name * sets auto-approval for all fleets and the default quota."`
 	Description      string   `env:"-" help:"Description of the fleet."`
 	Closed           bool     `env:"-" help:"Close the fleet to shared agents and to agent tokens without a fleet. Use --closed=false to open it."`
-	Weight           int      `env:"-" help:"Relative share of the agents that serve several fleets, from 1 to 1000. Overrides the node option --fleet-weight."`
+	Weight           int      `env:"-" help:"Relative share of task starts on agents that serve several fleets, from 1 to 1000. Long tasks can still occupy most slots; a limit prevents that. Overrides the node option --fleet-weight."`
 	Pool             []string `env:"-" placeholder:"FLEET" help:"Other fleets whose agents also receive this fleet's tasks. An empty value clears the list."`
 	PoolGrant        []string `env:"-" placeholder:"ACTION:TARGET" help:"Children and hooks that the agents of those pools may create; either part may contain *, and anything else gets pool_not_granted. A child's grant includes its ACTION.verify, and its key finds only descendants of the held task."`
 	AutoApprove      []string `env:"-" placeholder:"ACTION:TARGET" help:"exactly_once actions that need no human approval; either part may be *."`

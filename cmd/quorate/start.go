@@ -85,7 +85,7 @@ type startCmd struct {
 	RankLoad            float64        `help:"Weight of load in agent ranking."`
 	RankTrust           float64        `help:"Weight of trust in agent ranking."`
 	SampleLeases        int            `placeholder:"N" default:"100" help:"Record the candidate agents of one in N leases in the audit log, for quorate compliance replay --weights. 0 disables sampling."`
-	FleetWeight         map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of agents that a fleet gets when fleets compete for them. Default: 1."`
+	FleetWeight         map[string]int `mapsep:"," placeholder:"FLEET=N" help:"Relative share of task starts that a fleet gets when fleets compete for agents. Long tasks can still occupy most slots; a limit prevents that. Default: 1."`
 	ClusterKey          string         `placeholder:"FILE" env:"QUORATE_CLUSTER_KEY_FILE" help:"Cluster key file from quorate keygen, the same on every node. Enables TLS, token authentication and gossip encryption. The file is needed only until the node has joined."`
 	FirstToken          string         `placeholder:"FILE" env:"QUORATE_FIRST_TOKEN_FILE" help:"File from quorate keygen --first-token. Its token gets the admin role if the cluster has never had a token."`
 	TLSCert             string         `name:"tls-cert" placeholder:"FILE" env:"QUORATE_LISTEN_TLS_CERT" help:"Server certificate (PEM) for the API. Reloaded when the file changes."`

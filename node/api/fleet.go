@@ -10,7 +10,7 @@ type Fleet struct {
 	FleetID          string      `json:"fleet_id,omitempty" doc:"Name of the fleet. The record named * holds auto-approval for all fleets and the default quota"`
 	Description      string      `json:"description,omitempty"`
 	Closed           bool        `json:"closed,omitempty" doc:"Agent tokens without a fleet cannot see the fleet, and shared agents do not receive its tasks"`
-	Weight           int         `json:"weight,omitempty" doc:"Relative share of the agents that serve several fleets, from 1 to 1000; default 1"`
+	Weight           int         `json:"weight,omitempty" doc:"Relative share of task starts on agents that serve several fleets, from 1 to 1000; default 1"`
 	Pools            []string    `json:"pools,omitempty" doc:"Other fleets whose agents also receive this fleet's tasks"`
 	PoolGrants       []string    `json:"pool_grants,omitempty" doc:"The children and hooks that those agents may create in this fleet, as ACTION:TARGET with * wildcards"`
 	AutoApprove      []string    `json:"auto_approve,omitempty" doc:"exactly_once actions that need no human approval, as ACTION:TARGET, where either part may be *"`
