@@ -60,7 +60,7 @@ sim-cluster:
 # Prints the statement coverage of the checks that `make mutants` uses, and the functions that they never run:
 # make sim-coverage SEEDS=4 SEED=1
 COVERED = ./ledger/task,./ledger/control,./raftstore/...,./node/internal/cluster/lease,./node/internal/work/agents,$\
-	./node/internal/work/steps,./node/internal/work/schedule,./node/internal/work/sites,./node/internal/egress/budget
+	./node/internal/work/tasks,./node/internal/work/steps,./node/internal/work/schedule,./node/internal/work/sites,./node/internal/egress/budget
 sim-coverage: SEEDS = 4
 sim-coverage:
 	$(GO) test $(TOOLS) -vet=off -tags integration -coverpkg $(COVERED) -c -o bin/coverage.test ./node/internal/nodetest

@@ -20,6 +20,8 @@ const hangTimeout = 15 * time.Minute
 var (
 	violationLine = regexp.MustCompile(`(?:VIOLATION|violations, the first:) (.*)`)
 	failureLine   = regexp.MustCompile(`(?m)^(?:panic: | +\w+\.go:\d+: ).*`)
+	// watchdogLine matches the panics of the timers that run in real time, which a slow machine can cause.
+	watchdogLine = regexp.MustCompile(`(?m)^panic: (?:VIOLATION stall: |\S+ hangs: |test timed out )`)
 )
 
 // binary is the test binary of the chaos tests, with all mutants.
@@ -95,12 +97,17 @@ func (b binary) run(ctx context.Context, t trial) (outcome, error) {
 	return got, nil
 }
 
-// failureIn returns the first violation in the log of a failed test, or else its last message.
+// failureIn returns the first violation in the log of a failed test, or else its last message. If a watchdog has ended the
+// test, only an earlier violation counts.
 func failureIn(log string) string {
+	watchdog := watchdogLine.FindStringIndex(log)
+	if watchdog != nil {
+		log = log[:watchdog[0]]
+	}
 	if match := violationLine.FindStringSubmatch(log); match != nil {
 		return match[1]
 	}
-	if messages := failureLine.FindAllString(log, -1); messages != nil {
+	if messages := failureLine.FindAllString(log, -1); messages != nil && watchdog == nil {
 		return strings.TrimSpace(messages[len(messages)-1])
 	}
 	return ""

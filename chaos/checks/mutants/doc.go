@@ -10,7 +10,8 @@
 // cluster, lease and site simulations, and `quorate chaos run` in virtual time. The first word of a mutant's name
 // selects those that reach its code. Each check gets consecutive seeds, because some workloads run only with odd or only
 // with even ones. A failure counts only if the same check passes with the same seed without a mutant. Seeds do not fix
-// the interleaving, so the times vary. The logs of failures stay in bin/mutants.
+// the interleaving, so the times vary. The logs of failures stay in bin/mutants. A hang is no find: if a watchdog ends a
+// test, the mutant's result is an error.
 //
 // # Add a mutant
 //

@@ -64,3 +64,19 @@ func TestOnlyATimelyFailureOfTheMutantCounts(t *testing.T) {
 		}
 	}
 }
+
+func TestAWatchdogsPanicIsNoFind(t *testing.T) {
+	const earlier = "    cluster.go:12: an ordinary message\n"
+	for name, x := range map[string]struct{ log, want string }{
+		"stall":            {earlier + "panic: VIOLATION stall: virtual time stands still, or a node does not close\n", ""},
+		"bubble":           {earlier + "panic: TestChaos/simulation hangs: look for a goroutine in the bubble that is not marked durable\n", ""},
+		"test timeout":     {earlier + "panic: test timed out after 10m0s\n", ""},
+		"violation before": {"simulation VIOLATION key: two tasks\npanic: VIOLATION stall: virtual time stands still\n", "key: two tasks"},
+		"product's panic":  {earlier + "panic: index out of range\n", "panic: index out of range"},
+		"failed assertion": {earlier, "cluster.go:12: an ordinary message"},
+	} {
+		if got := failureIn(x.log); got != x.want {
+			t.Errorf("%s: got the failure %q, want %q", name, got, x.want)
+		}
+	}
+}
