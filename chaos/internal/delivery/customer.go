@@ -44,6 +44,9 @@ func (l *Load) order(ctx context.Context, j *job) {
 		l.watch(ctx, j, id)
 		l.reuseKey(ctx, j)
 	}
+	if j.revived {
+		l.retryDeadLetter(ctx, j, id)
+	}
 }
 
 // submit returns the ID of the job's task, unless the job is over.

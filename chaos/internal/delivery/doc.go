@@ -35,6 +35,14 @@
 //   - retry_after: A "no" before the retry_after_seconds of an unknown outcome does not count either.
 //   - hook_retry: A verifier that fails is retried, and its failure is no evidence.
 //
+// # Rules of repetition
+//
+// An acknowledged request is repeated at another node. If its route takes a batch, it then follows another item.
+//
+//   - repeated_request: A submission, declaration, keyed message, signal, cancellation or fork gets its first answer.
+//   - repeated_report: A completion gets its first answer. Another report is a duplicate, or is rejected.
+//   - dead_letter: After a manual retry, a failed task uses exactly its retries again. The same request then has no effect.
+//
 // # Rules of durability
 //
 // While no node can fsync its log, the cluster must acknowledge none of these requests; see [Load.LogsStalled]:

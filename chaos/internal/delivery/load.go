@@ -39,7 +39,9 @@ type Load struct {
 	admin, person *caller.Caller
 	checks        *tally.Tally
 	clockWasWrong atomic.Bool
-	stalls        chan time.Time // see LogsStalled
+	restores      atomic.Int32
+	lastReport    atomic.Pointer[api.Settlement] // see repeatReport
+	stalls        chan time.Time                 // see LogsStalled
 
 	active      context.Context // ends when no further job may begin
 	endActivity context.CancelFunc
@@ -66,6 +68,7 @@ func Start(ctx context.Context, cfg Config) *Load {
 		l.workers.Go(func() { l.work(ctx, courier, workAction) })
 		l.workers.Go(func() { l.work(ctx, tracker, verifyAction, rollbackAction) })
 		l.customers.Go(func() { l.probeDurability(ctx) })
+		l.customers.Go(func() { l.probeRepetitions(ctx) })
 		l.startJobs(ctx)
 	})
 	return l
@@ -122,7 +125,10 @@ func (l *Load) eachJob(f func(*job)) {
 }
 
 // Restoring gives up all jobs so far. Call it when all nodes are down, before a restore that may lose them.
-func (l *Load) Restoring() { l.eachJob(func(j *job) { j.abandoned = true }) }
+func (l *Load) Restoring() {
+	l.restores.Add(1)
+	l.eachJob(func(j *job) { j.abandoned = true })
+}
 
 // ClockIsWrong ends the checks that depend on the nodes' clocks. Call it before a node gets a wrong clock.
 func (l *Load) ClockIsWrong() { l.clockWasWrong.Store(true) }
@@ -148,15 +154,8 @@ func (l *Load) Checks() map[string]int { return l.checks.Counts() }
 
 // post is like [caller.Caller.Post], but returns the response or the error.
 func post(ctx context.Context, as *caller.Caller, path string, in, out any) error {
-	for {
-		err := as.Call(ctx, http.MethodPost, path, in, out)
-		if err == nil || caller.IsFinal(err) {
-			return err
-		}
-		if !caller.Sleep(ctx, caller.RetryPause) {
-			return ctx.Err()
-		}
-	}
+	_, err := sendAnywhere(ctx, as, poster(path, in, out))
+	return err
 }
 
 func draw[T any](l *Load, choices ...T) T { return choices[l.admin.Draw(len(choices))] }

@@ -81,6 +81,7 @@ type plan struct {
 	// ending applies to the first attempt of an effect, and to every attempt of another task.
 	ending   ending
 	recovers bool // the last attempt that the retry policy allows completes
+	revived  bool // a person retries the task once it has failed
 
 	rejected  bool // its approver rejects it
 	acts      bool // the first holder performs the effect
@@ -93,7 +94,7 @@ var plans = []plan{
 	{rule: ruleBestEffort, premise: holderFailed, level: bestEffort, ending: fails},
 	{rule: ruleBestEffort, premise: holderFailed, level: bestEffort, ending: doubts, keyless: true},
 	{rule: ruleBestEffort, premise: taskEnded, level: bestEffort, ending: crashes},
-	{rule: ruleRetries, premise: holderFailed, ending: fails},
+	{rule: ruleRetries, premise: holderFailed, ending: fails, revived: true},
 	{rule: ruleRetries, premise: holderFailed, level: atLeastOnce, ending: doubts, recovers: true},
 	{rule: ruleRetries, premise: holderFailed, level: atLeastOnce, ending: postpones, recovers: true},
 

@@ -25,6 +25,10 @@ const (
 	ruleRetryAfter   = "retry_after"
 	ruleHookRetry    = "hook_retry"
 
+	ruleRepeatedRequest = "repeated_request"
+	ruleRepeatedReport  = "repeated_report"
+	ruleDeadLetter      = "dead_letter"
+
 	ruleDurableSubmit     = "durable_submit"
 	ruleDurableApproval   = "durable_approval"
 	ruleDurableLease      = "durable_lease"
@@ -35,5 +39,6 @@ func newTally() *tally.Tally {
 	return tally.New("delivery", ruleKey, ruleKeyReused, ruleLost, ruleUnfinished, ruleApproval, ruleBackoff, ruleOperation,
 		ruleBestEffort, ruleRetries, ruleHolder, ruleHappened, ruleNotHappened, ruleRollback, ruleResolution, rulePartial,
 		ruleInconclusive, ruleEarlyNo, ruleRetryAfter, ruleHookRetry,
+		ruleRepeatedRequest, ruleRepeatedReport, ruleDeadLetter,
 		ruleDurableSubmit, ruleDurableApproval, ruleDurableLease, ruleDurableCompletion)
 }

@@ -91,8 +91,11 @@ func (l *Load) attempt(ctx context.Context, j *job, polled time.Time, lease *api
 	if report == nil {
 		return checked
 	}
-	if _, err := l.settle(ctx, courier, report); err == nil {
-		j.with(func() { j.settled(time.Now(), sent, lease.Attempt, report) })
+	var verdict api.SettleVerdict
+	node, err := sendAnywhere(ctx, l.admin, settler(courier, []api.Settlement{*report}, &verdict))
+	acknowledged := err == nil && j.with(func() { j.settled(time.Now(), sent, lease.Attempt, report) })
+	if acknowledged && !j.keyless {
+		l.repeatReport(ctx, j, *report, node, verdict)
 	}
 	return true
 }
@@ -117,20 +120,7 @@ func (l *Load) verify(ctx context.Context, j *job, epoch uint64, lease *api.Leas
 
 // settle repeats a report until the cluster has accepted or rejected it, and returns the task's state.
 func (l *Load) settle(ctx context.Context, agent string, report *api.Settlement) (state string, err error) {
-	request := map[string]any{"agent_id": agent, "outcomes": []*api.Settlement{report}}
-	for more := true; more; more = caller.Sleep(ctx, caller.RetryPause) {
-		var response struct {
-			Outcomes [1]api.SettleVerdict `json:"outcomes"`
-		}
-		if err := post(ctx, l.admin, "/v1/leases/settle", request, &response); err != nil {
-			return "", err
-		}
-		switch verdict := response.Outcomes[0]; {
-		case verdict.Error == nil:
-			return verdict.State, nil
-		case verdict.Error.Retry == api.RetryNo:
-			return "", verdict.Error
-		}
-	}
-	return "", ctx.Err()
+	var verdict api.SettleVerdict
+	_, err = sendAnywhere(ctx, l.admin, settler(agent, []api.Settlement{*report}, &verdict))
+	return verdict.State, err
 }

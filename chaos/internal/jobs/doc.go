@@ -34,7 +34,8 @@
 //     or completion.
 //   - result: At most one completion is accepted. It is the task's result, and names the task's holder and epoch.
 //   - attempts: A failure or an expiry uses one attempt, and a release or a handoff none. No attempt exceeds the limit,
-//     and a task fails only with its last attempt or a permanent failure.
+//     and a task fails only with its last attempt or a permanent failure. A completed task has used exactly the
+//     attempts up to its holder's, also if the result came after the lease had expired.
 //   - delay: No attempt starts before the delay that the previous holder asked for.
 //   - slots: An agent gets no more tasks than it asked for, or than its concurrency limit.
 //   - routing: An agent gets only tasks of its capabilities and its fleet, with their input unchanged.

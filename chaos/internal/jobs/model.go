@@ -250,6 +250,9 @@ func (m *model) checkEnd(j *job) {
 			}
 			isResult := j.end.State == "completed" && string(j.end.Result) == r.result && j.end.Epoch == l.epoch && j.end.AgentID == l.agent
 			explained = explained || isResult
+			if isResult && j.restored.IsZero() && !isContested(j, l, r.answered) { // also if the result was late
+				m.require(ruleAttempts, j.end.Attempts == l.attempt, j, "the task was completed by attempt %d, but has used %d", l.attempt, j.end.Attempts)
+			}
 			if r.answer == accepted && j.survives(r.answered) {
 				m.require(ruleResult, isResult, j, "the accepted completion of epoch %d is not the task's result", l.epoch)
 			}

@@ -33,6 +33,7 @@ func (s *simulation) outlastRequests() {
 		s.pass(time.Second)
 	}
 	s.pass(recoveryTime)
+	s.awaitSuspects()
 	logf("stall of all logs for %v", stall)
 	s.stallAllLogs(stall)
 	s.pass(stall)

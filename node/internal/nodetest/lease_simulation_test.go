@@ -55,15 +55,18 @@ func TestLeaseSimulation(t *testing.T) {
 		defer s.checkPromises()
 		s.startModel(seed, !secure)
 		defer s.checkModel()
+		defer s.watchIdleAgents()()
 		omitted := []string{"lost responses", "slow follower"}[seed%2]
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(leaseFaults)), func(name string) bool { return name == omitted })
 		for _, i := range s.rng.Perm(len(names)) {
 			calm := 5*time.Second + s.upTo(4*time.Second)
-			s.after(calm-500*time.Millisecond-s.upTo(time.Second), s.model.spending.StartRoundNow)
+			time.AfterFunc(calm-500*time.Millisecond-s.upTo(time.Second), s.model.spending.StartRoundNow)
 			s.passCalmly(calm)
+			s.awaitSuspects()
 			leader := c.Leader(1)
 			logf("seed %d: %s, with the leader %s", seed, names[i], leader.ID)
 			leaseFaults[names[i]](s, leader, pick(s.rng, c.Running(leader)...))
+			s.idle.calmSince = time.Now() // some faults run the loop themselves, without a timer
 			for len(s.era.timers) > 0 {
 				s.pass(loopInterval)
 			}

@@ -59,11 +59,16 @@ var operations = map[string]func(*simulation, *nodetest.Node, time.Duration){
 	"survivor":  (*simulation).restoreSurvivor,
 }
 
-func (s *simulation) drawOperations(t *testing.T) []string {
+// drawOperations returns half of the operations. Among so many, each is too rare to meet its own aftermath, so every third
+// seed keeps only one or two (swarm testing). Three is coprime to the divisors by which seeds select their workloads.
+func (s *simulation) drawOperations(t *testing.T, seed uint64) []string {
 	all := slices.Sorted(maps.Keys(operations))
 	var names []string
 	for _, i := range s.rng.Perm(len(all))[:len(all)/2] {
 		names = append(names, all[i])
+	}
+	if seed%3 == 0 {
+		names = s.drawSwarm(names)
 	}
 	if *onlyOperations != "" {
 		names = strings.Split(*onlyOperations, ",")
@@ -74,6 +79,18 @@ func (s *simulation) drawOperations(t *testing.T) []string {
 		}
 	}
 	return names
+}
+
+// drawSwarm returns one or two of the shuffled operations. It adds a second to one that does little alone.
+func (s *simulation) drawSwarm(names []string) []string {
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "release" }) // finish releases a held format
+	switch names[0] {
+	case "drain", "remove":
+		return []string{names[0], "grow"} // no founder may leave before the growth
+	case "grow", "survivor":
+		return names[:2] // they happen only once
+	}
+	return names[:1+s.rng.IntN(2)]
 }
 
 // operate starts an operation. It gives the operation a generator of its own, so that the later operations do not

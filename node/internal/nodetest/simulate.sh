@@ -10,7 +10,7 @@ export binary=$1 logs=$2
 first=$3 count=$4
 shift 4
 
-# A rule needs certain operations, and each seed picks half of them. This many seeds check every rule.
+# A rule needs certain operations, and two seeds in three pick half of them. This many seeds check every rule.
 readonly many_seeds=20
 
 run_seed() {

@@ -33,10 +33,11 @@ import (
 //
 //   - crash: A node stops only for a repair or its removal, and always starts again.
 //   - unsettled: At the end, replicas are equal, outboxes are empty, and no repair, move or growth is open.
+//   - idle: In a calm period, no ready task waits beside an idle, capable agent; see idle_test.go.
 //   - stall: Virtual time advances and Close returns. Otherwise the product has a busy loop or a held lock.
 
 var (
-	onlyOperations = flag.String("operations", "", "comma-separated operations of the simulation; by default the seed picks half")
+	onlyOperations = flag.String("operations", "", "comma-separated operations of the simulation; by default the seed picks half, or one or two")
 	stallSeconds   = flag.Int("stall", 90, "real seconds without progress after which the simulation fails")
 )
 
@@ -57,6 +58,7 @@ type simulation struct {
 	rng      *rand.Rand
 
 	scenarios *chaos.Scenarios
+	idle      *idleWatch
 
 	clocks     sync.Map     // offset by node ID
 	ticks      atomic.Int64 // iterations of the loop
@@ -96,7 +98,7 @@ func simulate(t *testing.T, seed uint64) {
 	s := &simulation{rng: rand.New(rand.NewPCG(seed, 0))}
 	options := s.drawOptions()
 	options.Seed = seed
-	names := s.drawOperations(t)
+	names := s.drawOperations(t, seed)
 	if slices.Contains(names, "flip") || slices.Contains(names, "sector") {
 		s.badDisk = s.rng.IntN(founders)
 		options.Uncached = fmt.Sprint("n", s.badDisk+1)
@@ -127,10 +129,12 @@ func simulate(t *testing.T, seed uint64) {
 		defer s.checkModel()
 		indexChecks := map[string]int{"index/backlog": 0, "index/search": 0}
 		defer printChecks(indexChecks)
+		defer s.watchIdleAgents()()
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
 			s.compareIndexes(indexChecks)
+			s.awaitSuspects()
 			s.operate(pick(s.rng, names...))
 		}
 		if seed%2 == 1 {
@@ -234,6 +238,7 @@ func (s *simulation) pass(d time.Duration) {
 			s.exited(n, n.ExitIfFailed())
 		}
 		s.noteProgress()
+		s.inspectQueues()
 	}
 }
 
@@ -267,6 +272,7 @@ func (s *simulation) finish() {
 	for len(s.era.timers) > 0 || s.era.open.Load() > 0 {
 		s.pass(time.Second)
 	}
+	s.awaitSuspects()
 	s.restoreBackup()
 	logf("the faults are over")
 	var finished atomic.Bool
