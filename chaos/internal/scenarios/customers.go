@@ -38,10 +38,15 @@ func (s *scenario) customerTree() {
 	s.awaitResult(must(s.admin.Fork(s.ctx, original, api.ForkRequest{FromStep: "work", Key: "fork"})).TaskID, "ann")
 	s.awaitStep(id, "end#1")
 
-	abroad := s.submit("abroad", unserved, childOf(id), func(t *api.TaskSpec) { t.FleetID = s.fleet + ".other" })
-	s.expect("the customer of a child in another fleet", s.task(abroad).Customer, "")
-	s.awaitResult(s.submit("returned", childOf(abroad)), "ann")
-	s.cancel(abroad)
+	inOtherFleet := func(t *api.TaskSpec) { t.FleetID = s.fleet + ".other" }
+	abroad := s.submit("abroad", unserved, childOf(id), inOtherFleet)
+	farther := s.submit("farther", unserved, childOf(abroad), inOtherFleet, forCustomer("carl"))
+	farthest := s.submit("farthest", unserved, childOf(farther), inOtherFleet)
+	s.expect("the customers in another fleet", []string{s.task(abroad).Customer, s.task(farthest).Customer}, []string{"", "carl"})
+	s.awaitResult(s.submit("returned", childOf(farthest)), "ann")
+	for _, descendant := range []string{farthest, farther, abroad} {
+		s.cancel(descendant)
+	}
 	s.expectRefusal("another customer's child", s.trySubmit("foreign", childOf(id), forCustomer("bob")), "customer_differs")
 	s.awaitResult(s.submit("named", childOf(id), forCustomer("ann")), "ann")
 	s.cancel(id)

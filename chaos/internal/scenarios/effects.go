@@ -192,10 +192,12 @@ func (s *scenario) undoKey() {
 	}
 	for target, want := range map[string]string{"undo-pay": "[completed false completed false]", "undo-work": "[completed true completed true]"} {
 		var got []any
-		for _, t := range s.list(api.TaskFilter{Target: target}) {
+		undos := s.list(api.TaskFilter{Target: target})
+		for _, t := range undos {
 			got = append(got, t.State, strings.Contains(t.IdempotencyKey, id))
 		}
 		s.expect("the state of each "+target+", and whether its key has the workflow's ID", got, want)
+		s.expect("both rounds have the same key for "+target, undos[0].IdempotencyKey == undos[1].IdempotencyKey, false)
 	}
 	s.expect("the payments", s.targets(api.TaskFilter{Target: "pay"}), "[pay pay]")
 }
