@@ -114,7 +114,7 @@ func (n *Service) Redeem(r *http.Request, text, task, operation string) (p Pass,
 	p.Origin = t.origin
 	expired := problem.TicketRefused.Errorf("the ticket has expired")
 	left := time.Duration(t.endMillis-n.LedgerMillis()) * time.Millisecond
-	switch id, err := n.TaskID(task); {
+	switch id, err := ledger.ParseTaskID(task); {
 	case err != nil || id != t.task:
 		return p, problem.TicketRefused.Errorf("the ticket is for another task")
 	case left <= 0:

@@ -193,7 +193,7 @@ func (n *Service) shardsOf(x *control.Outlet) []uint32 {
 	}
 	if strings.HasPrefix(x.Name, classPush) {
 		if p := new(push); json.Unmarshal(x.About, p) == nil {
-			if id, err := n.TaskID(p.TaskID); err == nil {
+			if id, err := n.Limits.TaskID(p.TaskID); err == nil {
 				return []uint32{id.Shard()}
 			}
 		}

@@ -32,11 +32,15 @@ type handoffID struct {
 func (n *Handoffs) parse(id string) (x handoffID, err error) {
 	task, number, ok := strings.Cut(id, "-")
 	k, bad := strconv.ParseUint(number, 10, 32)
-	if x.Task, err = n.TaskID(task); !ok || bad != nil || err != nil {
+	if !ok || bad != nil {
+		return x, problem.NoHandoff(id)
+	}
+	x.Task, err = n.TaskID(task)
+	if err != nil && problem.From(err).Retry == api.RetryNo {
 		return x, problem.NoHandoff(id)
 	}
 	x.Number = uint32(k)
-	return x, nil
+	return x, err
 }
 
 func (x *handoffID) String() string { return task.HandoffID(x.Task, x.Number) }

@@ -47,7 +47,7 @@ func (e *end) readAll(ctx context.Context, ids []string) func(id string) (*api.T
 	replicas := route.CurrentReplicas(e.r)
 	found := make(map[string]*api.Task, len(ids))
 	for _, text := range ids {
-		id, err := e.r.TaskID(text)
+		id, err := e.r.Limits.TaskID(text)
 		if leader, _ := e.r.Leaders.Of(id.Shard()); err != nil || leader != e.r.ID.RaftID {
 			continue
 		}

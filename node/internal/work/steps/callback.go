@@ -106,7 +106,7 @@ func (s *Service) verifyOnLeader(ctx context.Context, ticket callbackTicket) (Ve
 }
 
 func (s *Service) hasShardOf(id ledger.TaskID) bool {
-	_, err := s.TaskID(id.String())
+	_, err := s.Limits.TaskID(id.String())
 	return err == nil
 }
 

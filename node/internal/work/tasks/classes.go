@@ -35,9 +35,12 @@ func (n *Tasks) NoteRead(ctx context.Context, classes []string) error {
 	if len(classes) == 0 || !n.TracksReader(ctx) {
 		return nil
 	}
-	id, invalid := n.TaskID(api.CreatorOf(ctx))
-	if invalid != nil {
+	id, err := n.TaskID(api.CreatorOf(ctx))
+	if err != nil && problem.From(err).Retry == api.RetryNo {
 		return nil // a task of another cluster
+	}
+	if err != nil {
+		return err
 	}
 	reader, err := n.recordedOrigin(ctx, id)
 	if err == nil && reader.fleet == "" {
