@@ -91,9 +91,9 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 	if c.Sites != nil {
 		return c.broadcast(ctx, con, cl, spec)
 	}
-	v, err := cl.Submit(ctx, spec)
+	v, key, err := cl.SubmitReturningKey(ctx, spec)
 	if err != nil {
-		return err
+		return adviseKey(err, key)
 	}
 	warnOfPause(con, v.Paused)
 	if !c.Wait {
@@ -103,7 +103,7 @@ func (c *submitCmd) Run(ctx context.Context, con console, cl *client.Client) err
 		say(con.out, "%s\n", v.TaskID)
 		return nil
 	}
-	return showOutcome(ctx, con, cl, v.TaskID, c.JSON, c.detailFlag)
+	return adviseAfterSubmit(showOutcome(ctx, con, cl, v.TaskID, c.JSON, c.detailFlag), v.TaskID, key)
 }
 
 // warnOfPause prints the pause that a submission's verdict names, if any.

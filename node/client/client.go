@@ -324,13 +324,20 @@ func nonNodeError(resp *http.Response, b []byte) *api.Error {
 // Submit submits one task. It generates an idempotency key if the task has none, so that a retry
 // after a lost response is safe.
 func (c *Client) Submit(ctx context.Context, spec api.TaskSpec) (api.SubmitVerdict, error) {
+	v, _, err := c.SubmitReturningKey(ctx, spec)
+	return v, err
+}
+
+// SubmitReturningKey is like Submit, but also returns the given or generated idempotency key. After an error with
+// [api.RetrySameKey] or [ErrNoAnswer], the task may exist: submit it again with that key.
+func (c *Client) SubmitReturningKey(ctx context.Context, spec api.TaskSpec) (api.SubmitVerdict, string, error) {
 	if err := validateUTF8(spec); err != nil {
-		return api.SubmitVerdict{}, err
+		return api.SubmitVerdict{}, spec.IdempotencyKey, err
 	}
 	keys := generateKeys([]api.TaskSpec{spec})
 	var v api.SubmitVerdict
 	err := c.callRevising(ctx, requestTimeout, "POST", "/v1/tasks", &keys.specs[0], &v, func(err error) bool { return keys.revise(0, err) })
-	return v, err
+	return v, keys.specs[0].IdempotencyKey, err
 }
 
 // SubmitBatch submits up to api.MaxBatch tasks and returns one verdict per task, in order. It
@@ -348,12 +355,17 @@ func (c *Client) postTasks(ctx context.Context, specs []api.TaskSpec, keys *gene
 	var v struct {
 		Tasks []api.SubmitVerdict `json:"tasks"`
 	}
+	inDoubt := false
 	err := c.callRevising(ctx, requestTimeout, "POST", "/v1/tasks", specs, &v, func(err error) bool {
+		inDoubt = inDoubt || leavesDoubt(err)
 		if mayBeDone(err) {
 			keys.keepAll()
 		}
 		return false
 	})
+	if inDoubt {
+		keepDoubts(v.Tasks)
+	}
 	return v.Tasks, err
 }
 
@@ -492,8 +504,19 @@ func (c *Client) Settle(ctx context.Context, agentID string, list []api.Settleme
 }
 
 func (c *Client) postSettlements(ctx context.Context, agentID string, list []api.Settlement) ([]api.SettleVerdict, error) {
-	v, err := post[struct {
+	var v struct {
 		Outcomes []api.SettleVerdict `json:"outcomes"`
-	}](ctx, c, requestTimeout, "/v1/leases/settle", map[string]any{"agent_id": agentID, "outcomes": list})
+	}
+	inDoubt := false
+	body := map[string]any{"agent_id": agentID, "outcomes": list}
+	err := c.callRevising(ctx, requestTimeout, "POST", "/v1/leases/settle", body, &v, func(err error) bool {
+		inDoubt = inDoubt || leavesDoubt(err)
+		return false
+	})
+	if inDoubt {
+		for i := range v.Outcomes {
+			keepDoubt(v.Outcomes[i].Error)
+		}
+	}
 	return v.Outcomes, err
 }

@@ -36,7 +36,9 @@ func (c *Client) PutFile(ctx context.Context, id, name string, u api.FileUpload,
 			WithHint("split it into several files, or store it elsewhere and save a reference")
 	}
 	path := filePath(id, name) + "?" + query("agent_id", u.AgentID, "epoch", strconv.FormatUint(u.Epoch, 10)).Encode()
-	err = c.atAnyNode(ctx, func(at *endpoint) error {
+	inDoubt := false
+	err = c.atAnyNode(ctx, func(at *endpoint) (failure error) {
+		defer func() { inDoubt = inDoubt || failure != nil && leavesDoubt(failure) }()
 		timer := c.startAttempt(ctx, at, 2*requestTimeout) // socket buffers hide the last megabytes' progress
 		defer timer.stop()
 		req, err := c.request(timer.ctx, at, http.MethodPut, path, nil, "Content-Type", cmp.Or(u.ContentType, "application/octet-stream"))
@@ -54,7 +56,7 @@ func (c *Client) PutFile(ctx context.Context, id, name string, u api.FileUpload,
 		}
 		return c.read(at, resp, &f)
 	})
-	return f, err
+	return f, withDoubt(err, inDoubt)
 }
 
 // shrunk reports whether r no longer has its last byte.

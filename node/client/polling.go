@@ -219,8 +219,9 @@ func pollSubmissions(l *pollLink[wire.SubmitRequest, wire.SubmitResponse]) error
 			e, ok := errors.AsType[*api.Error](err)
 			if !ok || mayBeDone(err) {
 				broken = err
+				return api.SubmitVerdict{Error: e}
 			}
-			return api.SubmitVerdict{Error: e}
+			return api.SubmitVerdict{Error: new(*e)} // each caller may correct its own; see keepDoubt
 		})
 		if broken != nil {
 			return broken

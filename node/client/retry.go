@@ -138,7 +138,8 @@ func (c *Client) callRevising(ctx context.Context, within time.Duration, method,
 	if isLongRunning(ctx) {
 		r.since = time.Time{}
 	}
-	begun := false // an earlier attempt may have taken effect
+	begun := false   // an earlier attempt may have taken effect
+	inDoubt := false // the final error must allow for an effect
 	var upgrade upgradeWatch
 	for {
 		var last error
@@ -151,13 +152,14 @@ func (c *Client) callRevising(ctx context.Context, within time.Duration, method,
 			if err == nil || !retryable(err) {
 				return err
 			}
+			inDoubt = inDoubt || method != http.MethodGet && leavesDoubt(err)
 			if revise(err) {
-				return c.callRevising(ctx, within, method, path, in, out, revise, header...)
+				return withDoubt(c.callRevising(ctx, within, method, path, in, out, revise, header...), inDoubt)
 			}
 			begun = begun || mayBeDone(err)
 			last = preferAPIError(last, err)
 			if ctx.Err() != nil {
-				return ended(ctx, last)
+				return withDoubt(ended(ctx, last), inDoubt)
 			}
 			if overQuota(err) { // every node would give the same answer
 				last = err
@@ -168,7 +170,7 @@ func (c *Client) callRevising(ctx context.Context, within time.Duration, method,
 			}
 		}
 		if !r.again(ctx, last) {
-			return ended(ctx, last)
+			return withDoubt(ended(ctx, last), inDoubt)
 		}
 	}
 }
@@ -236,9 +238,17 @@ func eachRevising[I, V any](ctx context.Context, c *Client, items []I, send func
 		}
 		more, err := send(rest)
 		if err != nil || len(more) != len(rest) {
+			for _, i := range open {
+				if !hadNoEffect(err) {
+					keepDoubt(refusal(verdicts[i]))
+				}
+			}
 			return verdicts, nil // the remaining verdicts keep their retryable errors
 		}
 		for k, i := range open {
+			if leavesDoubt(refusal(verdicts[i])) {
+				keepDoubt(refusal(more[k]))
+			}
 			verdicts[i] = more[k]
 		}
 	}

@@ -95,13 +95,20 @@ func (s *Submitter) Submit(ctx context.Context, specs []api.TaskSpec) ([]api.Sub
 		if refusals, err := s.refuseUnknownCustomers(ctx, specs); refusals != nil || err != nil {
 			return refusals, err
 		}
+		inDoubt := false
 		if keys.shardFull { // the stream does not carry spare keys
-			if verdicts, err := s.c.postTasks(ctx, specs, &keys); err == nil {
+			verdicts, err := s.c.postTasks(ctx, specs, &keys)
+			if err == nil {
 				return verdicts, nil
 			}
+			inDoubt = !hadNoEffect(err)
 			keys = generatedKeys{}
 		}
-		return s.once(ctx, withCreator(specs, api.CreatorOr(ctx, s.c.creator)), once, &keys)
+		verdicts, err := s.once(ctx, withCreator(specs, api.CreatorOr(ctx, s.c.creator)), once, &keys)
+		if inDoubt {
+			keepDoubts(verdicts)
+		}
+		return verdicts, err
 	}
 	return eachRevising(ctx, s.c, specs, send,
 		func(v api.SubmitVerdict) *api.Error {
@@ -181,6 +188,7 @@ func (s *Submitter) once(ctx context.Context, specs []api.TaskSpec, once bool, k
 		case <-x.done:
 			if x.resent {
 				keys.keepAll()
+				keepDoubts(x.verdicts)
 			}
 		case <-ctx.Done():
 			s.mu.Lock()

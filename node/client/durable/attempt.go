@@ -134,7 +134,7 @@ func (a *Attempt) HandOff(ctx context.Context, o api.Offer) (accepted bool, err 
 		detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience) // an acceptance ends ctx
 		defer cancel()
 		h, err := c.Offer(detached, o)
-		if e, ok := errors.AsType[*api.Error](err); ok && e.Layer == handoffLayer && e.Retry == api.RetryLater {
+		if e, ok := errors.AsType[*api.Error](err); ok && e.Layer == handoffLayer && e.Retry != api.RetryNo {
 			return api.Handoff{State: api.HandoffRefused}, nil
 		}
 		return h, err

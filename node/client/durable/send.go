@@ -21,7 +21,8 @@ import (
 // mailbox is retried for the app's patience.
 //
 // Its options are [Customer] and [Key], the message's idempotency key. Pass a key to be able to repeat the call after
-// [client.ErrNoAnswer]. In a handler the call is a step, so a replay does not repeat it, and a rejection is a [*StepError].
+// [client.ErrNoAnswer] or [api.RetrySameKey].
+// In a handler the call is a step, so a replay does not repeat it, and a rejection is a [*StepError].
 func (d *Declared[In, Out]) Send(ctx context.Context, key, name string, value any, options ...Option) (*Message[Out], error) {
 	in, err := d.sendRequest(ctx, key, name, value, options)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 // maxBatchBytes bounds the payloads in one request of SubmitMany, unless it has only one task.
 const maxBatchBytes = 4 << 20
 
-// Submit returns once a quorum has stored the task. After an error that wraps [client.ErrNoAnswer],
-// the task may exist: submit again with the same [Key].
+// Submit returns once a quorum has stored the task. After an error that wraps [client.ErrNoAnswer], or an [api.Error]
+// with [api.RetrySameKey], the task may exist: submit again with the same [Key].
 //
 // In a handler, a submission is not repeated once a later step has started. A replay with the same input then gets the
 // same handle. This also holds for SubmitMany and [Handle.Signal], but not in an [Effect]. If retention has deleted the

@@ -51,12 +51,12 @@ var (
 		varies:  "The hint names the unmet condition.",
 	})
 	upstreamFailed = declare(entry{
-		code: "upstream_failed", status: 502, layer: 2, retry: api.RetryLater,
+		code: "upstream_failed", status: 502, layer: 2, retry: api.RetrySameKey,
 		meaning: "The credential's origin is unreachable, or closed the connection before responding. It may have received the call.",
 		hint:    "retry if the call is safe to repeat",
 	})
 	UpstreamTimeout = declare(entry{
-		code: "upstream_timeout", status: 504, layer: 2, retry: api.RetryLater,
+		code: "upstream_timeout", status: 504, layer: 2, retry: api.RetrySameKey,
 		meaning: "The credential's origin accepted the call, and then its connection timed out.",
 		hint:    "retry if the call is safe to repeat",
 	})

@@ -35,6 +35,7 @@ var scenarios = map[string]func(*fixture){
 	"customers": customers,
 
 	"lost lease beside an action": lostLeaseBesideAnAction,
+	"doubt outlasts rejections":   doubtOutlastsRejections,
 
 	"replicas":       replicas,
 	"lost responses": lostResponses,

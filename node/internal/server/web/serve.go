@@ -378,7 +378,8 @@ func writeProblem(w http.ResponseWriter, e *api.Error, body any) {
 		w.Header().Add("WWW-Authenticate", "Bearer")
 		w.Header().Del(api.NodesHeader) // do not reveal node addresses to unauthenticated callers
 	}
-	if e.Retry == api.RetryLater {
+	originIsDown := e.Code == "upstream_failed" || e.Code == "upstream_timeout"
+	if e.Retry == api.RetryLater || originIsDown {
 		w.Header().Set("Retry-After", strconv.Itoa(max((e.After+999)/1000, 1)))
 	}
 	b, _ := json.Marshal(body) // cannot fail

@@ -186,7 +186,7 @@ func (o *Options) cluster(ctx context.Context, home string) (cl *client.Client, 
 	}
 	cl, at, err = o.dial(ctx, retry)
 	e := new(api.Error)
-	if errors.As(err, &e) && e.Retry == api.RetryLater && own != "" && !o.DryRun { // the node may still be starting
+	if errors.As(err, &e) && e.Retry != api.RetryNo && own != "" && !o.DryRun { // the node may still be starting
 		cl.Close()
 		cl, at, err = o.dial(ctx, o.Timeout)
 	}

@@ -97,7 +97,7 @@ func (s *session) callCluster(ctx context.Context, login *logins.Agent, e coding
 // isUnavailable reports whether err means that the cluster was unreachable or unavailable.
 func isUnavailable(err error) bool {
 	e := new(api.Error)
-	return err != nil && (!errors.As(err, &e) || e.Retry == api.RetryLater && e.Status >= 500)
+	return err != nil && (!errors.As(err, &e) || e.Retry != api.RetryNo && e.Status >= 500)
 }
 
 // handle handles an event and returns the response for the agent, which may be empty. Errors come

@@ -199,7 +199,9 @@ func request(app *durable.App, op, id string, raw json.RawMessage) (value any) {
 	default:
 		value, err = stepRequest(ctx, op, id, raw)
 	}
-	if e, ok := errors.AsType[*api.Error](err); ok {
+	if e, ok := errors.AsType[*api.Error](err); ok && os.Getenv("SHOW_RETRY") != "" {
+		return "error " + e.Code + " " + string(e.Retry)
+	} else if ok {
 		return "error " + e.Code
 	} else if e, ok := errors.AsType[*durable.FailedError](err); ok {
 		return "error " + e.State

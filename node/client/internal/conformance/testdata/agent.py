@@ -382,7 +382,7 @@ def request(op, arg):
             return follow(app.handle(arg))
         return invoke(app.handle(arg), op)
     except quorate.QuorateError as error:
-        return f"error {error.code}"
+        return f"error {error.code} {error.retry}" if os.environ.get("SHOW_RETRY") else f"error {error.code}"
     except quorate.TaskFailedError as error:
         return f"error {error.state}"
     except quorate.WaitTimeoutError as error:

@@ -217,7 +217,7 @@ async function request(op: string, arg: string): Promise<unknown> {
     const options = { key: s.key, customer: s.customer, lease: s.lease && s.lease * 1000, attemptTimeout: s.attempt_timeout && s.attempt_timeout * 1000 };
     return (await tasks[s.kind].submit({ item: s.item }, options)).id;
   } catch (e) {
-    if (e instanceof q.QuorateError) return `error ${e.code}`;
+    if (e instanceof q.QuorateError) return process.env.SHOW_RETRY ? `error ${e.code} ${e.retry}` : `error ${e.code}`;
     if (e instanceof q.TaskFailedError) return `error ${e.state}`;
     if (e instanceof q.WaitTimeoutError) return e instanceof q.OutcomeUnknownError ? "error unknown" : "error timeout";
     throw e;

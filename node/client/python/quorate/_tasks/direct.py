@@ -42,14 +42,17 @@ def post(cluster: Cluster, path: str, body: dict[str, Any]) -> Any:
             raise
         _keys.keep(body)
         is_timeout = isinstance(error, TimeoutError)  # otherwise, the node may only have closed an idle connection
-        return block(_continue(cluster, node, path, body, error if is_timeout else None))
+        return block(_continue(cluster, node, path, body, error if is_timeout else None, in_doubt=True))
     if not cluster.has_news(node, response) and (value := cluster.decode(node, path, response, text)) is not None:
         return value
     return block(_continue(cluster, node, path, body, (headers, response, text)))
 
 
-async def _continue(cluster: Cluster, tried: Node, path: str, body: dict[str, Any], first: _Exchanged | Exception | None) -> Any:
+async def _continue(
+    cluster: Cluster, tried: Node, path: str, body: dict[str, Any], first: _Exchanged | Exception | None, in_doubt: bool = False
+) -> Any:
     """Counts the outcome of the first try as if the I/O thread had made it."""
+    in_doubt = in_doubt or (first is not None and cluster.current is not tried)  # that outcome is then not examined
 
     async def request(node: Node) -> Any:
         nonlocal first
@@ -63,7 +66,7 @@ async def _continue(cluster: Cluster, tried: Node, path: str, body: dict[str, An
             raise cluster.unreachable(node, outcome)
         return cluster.accept(node, path, *outcome)
 
-    return await _keys.retry(cluster, body, request)
+    return await _keys.retry(cluster, body, request, in_doubt)
 
 
 def _exchange(cluster: Cluster, node: Node, request: bytes) -> tuple[Response, bytes]:

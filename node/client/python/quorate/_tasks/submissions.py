@@ -8,7 +8,7 @@ from .._core import codec as _codec
 from .._errors import QuorateError, UnavailableError
 from .._transport import batches as _batches
 from .._transport import idempotency_keys as _keys
-from .._transport.cluster import Cluster, Node, Raw
+from .._transport.cluster import Cluster, Node, Raw, unavailable
 from .requests import UNSUCCESSFUL_STATES, Request
 
 MAX_LOOKUPS = 16  # concurrent reads of recorded tasks
@@ -36,6 +36,7 @@ class Submissions:
         self._requests: dict[int, Request] = {}
         self._key_fields: dict[int, dict[str, Any]] = {}
         self._errors: dict[int, QuorateError] = {}  # the last one that a retry may cure
+        self._in_doubt: set[int] = set()  # an attempt may have stored these
 
     def add(self, spec: dict[str, Any], request: Request) -> None:
         index = len(self.outcomes)
@@ -67,7 +68,7 @@ class Submissions:
     def give_up(self, error: QuorateError) -> None:
         for index in list(self.pending):
             if isinstance(error, UnavailableError):
-                unknown = UnavailableError(self._errors.get(index, error).args[0])
+                unknown = unavailable(self._errors.get(index, error), index in self._in_doubt)
                 unknown.key = _keys.keep(self._key_fields[index])
                 self._decide(index, unknown)
             else:
@@ -93,6 +94,7 @@ class Submissions:
             if error.retry == "same_key":
                 for index, _ in batch:
                     _keys.keep(self._key_fields[index])
+                    self._in_doubt.add(index)
             if error.status not in (400, 413, 422):
                 raise
             if len(batch) == 1:
@@ -110,6 +112,8 @@ class Submissions:
                 self._decide(index, rejection)
             else:
                 self._errors[index] = rejection
+                if rejection.retry == "same_key":
+                    self._in_doubt.add(index)
                 if _keys.revise(self._key_fields[index], rejection):
                     self.pending[index] = _codec.dump(json.loads(self.pending[index]) | self._key_fields[index])
                     revised.append((index, self.pending[index]))

@@ -70,6 +70,11 @@ class Node(Endpoint):
     sends_request_id = False  # a node's response has arrived with that header
 
 
+def unavailable(last: QuorateError, in_doubt: bool) -> UnavailableError:
+    """Returns a call's final error. The last attempt's "later" must not deny the effect of an earlier attempt."""
+    return UnavailableError({**last.args[0], "retry": "same_key"} if in_doubt else last.args[0])
+
+
 class Cluster:
     """Must be used on one event loop."""
 
@@ -132,8 +137,13 @@ class Cluster:
         return await self.retry(lambda node: self.send(node, method, path, body, wait), patience, on_doubt)
 
     async def retry(
-        self, request: Callable[[Node], Awaitable[T]], patience: float | None = None, on_doubt: Callable[[], None] | None = None
+        self,
+        request: Callable[[Node], Awaitable[T]],
+        patience: float | None = None,
+        on_doubt: Callable[[], None] | None = None,
+        in_doubt: bool = False,
     ) -> T:
+        """in_doubt says that an attempt before this call may have taken effect."""
         give_up, backoff = None, MIN_BACKOFF
         upgrading: QuorateError | None = None
         while True:
@@ -147,12 +157,13 @@ class Cluster:
                     last = upgrading if upgrading and error.code in UNKNOWN_ROUTE else error
                     if last.retry == "no":
                         raise
+                    in_doubt = in_doubt or last.retry == "same_key"
                     if on_doubt and last.retry == "same_key":
                         on_doubt()
                 self.leave(node)
                 give_up = give_up or time.monotonic() + (self._patience if patience is None else patience)
                 if time.monotonic() >= give_up:
-                    raise UnavailableError(last.args[0])
+                    raise unavailable(last, in_doubt)
             await asyncio.sleep(max(backoff * random.uniform(0.5, 1), min(last.retry_after, MAX_RETRY_AFTER)))
             backoff = min(2 * backoff, MAX_BACKOFF)
 

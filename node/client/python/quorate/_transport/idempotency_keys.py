@@ -36,7 +36,7 @@ def revise(spec: dict[str, Any], error: QuorateError) -> bool:
     return True
 
 
-async def retry(cluster: Cluster, spec: dict[str, Any], submit: Callable[[Node], Awaitable[Any]]) -> Any:
+async def retry(cluster: Cluster, spec: dict[str, Any], submit: Callable[[Node], Awaitable[Any]], in_doubt: bool = False) -> Any:
     """Like Cluster.retry, for a request that submits spec."""
 
     async def request(node: Node) -> Any:
@@ -47,4 +47,4 @@ async def retry(cluster: Cluster, spec: dict[str, Any], submit: Callable[[Node],
                 if not revise(spec, error):
                     raise
 
-    return await cluster.retry(request)
+    return await cluster.retry(request, in_doubt=in_doubt)

@@ -13,6 +13,8 @@ export interface Submission {
   json: string;
   /** How often the key may still be replaced. */
   spares?: number;
+  /** An attempt may have stored the task. */
+  inDoubt?: boolean;
   /** Identifies its content, if a handler records it; see Requests. */
   digest?: string;
   /** The digest without its customer. Such a record also matches, so that a deploy which adds the customer repeats no submission. */
@@ -25,7 +27,10 @@ export interface Submission {
 
 /** Handles a failed attempt, whose problem may be unknown. Returns whether it replaced the key. */
 export function revise(submission: Submission, problem: Problem | undefined): boolean {
-  if (!problem || problem.retry === "same_key") submission.spares = 0;
+  if (!problem || problem.retry === "same_key") {
+    submission.spares = 0;
+    submission.inDoubt = true;
+  }
   const spare = problem?.spare_key;
   if (!spare || !submission.spares) return false;
   submission.spares--;
@@ -51,7 +56,7 @@ export async function clearUnsuccessful(cluster: Cluster, recorded: readonly Sub
 
 /** Sends a submission in a request of its own, with retries. */
 export function submitAlone(cluster: Cluster, submission: Submission): Promise<{ task_id: string }> {
-  return cluster.retry({}, async (node) => {
+  return cluster.retry({ inDoubt: submission.inDoubt }, async (node) => {
     for (;;) {
       try {
         return await cluster.send<{ task_id: string }>(node, "POST", "/v1/tasks", { raw: submission.json });

@@ -1,7 +1,7 @@
 // Sends many submissions, one batch after another. Each has an idempotency key, so any request can be repeated.
 
 import { type Problem, QuorateError, UnavailableError } from "../core/errors.js";
-import type { Cluster, Node } from "../transport/cluster.js";
+import { type Cluster, type Node, withDoubt } from "../transport/cluster.js";
 import { revise, type Submission } from "./submission.js";
 
 const maxTasks = 1024; // a node's limit
@@ -22,7 +22,7 @@ export async function submitAll(cluster: Cluster, submissions: Submission[]): Pr
 /** Gives the error to the submissions without a result. */
 export function failAll(submissions: Submission[], error: Error): void {
   for (const each of submissions) {
-    each.result ??= error instanceof UnavailableError ? Object.assign(new UnavailableError(error.problem), { key: each.key }) : error;
+    each.result ??= error instanceof UnavailableError ? Object.assign(new UnavailableError(withDoubt(error.problem, each.inDoubt)), { key: each.key }) : error;
   }
 }
 

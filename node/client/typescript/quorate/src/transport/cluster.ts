@@ -45,8 +45,15 @@ export interface CallOptions {
   signal?: Signal;
   /** Called after each failed attempt that may have taken effect. */
   onDoubt?: () => void;
+  /** An attempt before this call may have taken effect. */
+  inDoubt?: boolean | undefined;
   /** Throws a 429 in place of retrying it. */
   failIfThrottled?: boolean;
+}
+
+/** Returns a call's final problem. The last attempt's "later" must not deny the effect of an earlier attempt. */
+export function withDoubt(last: Problem, inDoubt: boolean | undefined): Problem {
+  return inDoubt ? { ...last, retry: "same_key" } : last;
 }
 
 export function isThrottled(e: unknown): e is QuorateError {
@@ -209,6 +216,7 @@ export class Cluster {
   async retry<T>(o: CallOptions, send: (node: Node) => Promise<T>): Promise<T> {
     let giveUp: number | undefined;
     let upgrading: QuorateError | undefined;
+    let inDoubt = o.inDoubt;
     for (let tried = 1, backoff = backoffMs.min; ; tried++) {
       const node = this.current;
       try {
@@ -217,11 +225,13 @@ export class Cluster {
         if (!(caught instanceof QuorateError)) throw caught;
         if (caught.code === "upgrade_not_finished") upgrading = caught;
         const e = upgrading && unknownRoute.includes(caught.code) ? upgrading : caught;
-        if (e.retry === "no" || (o.failIfThrottled && isThrottled(e))) throw e;
+        if (e.retry === "no") throw e;
+        if (o.failIfThrottled && isThrottled(e)) throw inDoubt ? new QuorateError(withDoubt(e.problem, inDoubt)) : e;
+        inDoubt ||= e.retry === "same_key";
         if (e.retry === "same_key") o.onDoubt?.();
         this.leave(node);
         giveUp ??= performance.now() + (o.patienceMs ?? this.patienceMs);
-        if (performance.now() >= giveUp) throw new UnavailableError(e.problem);
+        if (performance.now() >= giveUp) throw new UnavailableError(withDoubt(e.problem, inDoubt));
         if (tried % this.nodes.length !== 0) continue;
         await pause(Math.max(backoff * (0.5 + Math.random() / 2), Math.min(e.problem.retry_after_ms ?? 0, backoffMs.requested)), o.signal);
         backoff = Math.min(2 * backoff, backoffMs.max);
