@@ -401,8 +401,13 @@ func (c *checker) steps(id string, l *taskHistory) {
 	}
 }
 
-// isExpiry reports whether the cluster ended the lease. It records the end of a lease in doubt as a release without an actor.
-func isExpiry(r api.Record) bool { return r.Verb == "expire" || r.Verb == "release" && r.Actor == "" }
+// isExpiry reports whether the cluster ended a lease that its agent may have used. It records the end of a logged lease in
+// doubt as a release with an error and without an actor. The release of a lease that was never sent has no error.
+func isExpiry(r api.Record) bool {
+	byCluster := r.Verb == "release" && r.Actor == ""
+	inDoubt := byCluster && r.From == "running" && r.Detail != ""
+	return r.Verb == "expire" || inDoubt
+}
 
 // late reports whether r is the completion of an attempt whose lease had expired.
 func late(r, expiry api.Record) bool {
