@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -123,34 +124,70 @@ func testPromoteUnderLoad(t *testing.T) {
 	t.Logf("longest wait of a command %v", wait())
 }
 
-// TestSnapshotThenLog checks that a snapshot that outlasts log retention is followed by log
-// replication, not by another snapshot.
+// TestSnapshotThenLog checks that the leader keeps the entries after a snapshot until the follower has responded, so
+// that log replication follows, and not another snapshot.
 func TestSnapshotThenLog(t *testing.T) { inVirtualTime(t, testSnapshotThenLog) }
 
 func testSnapshotThenLog(t *testing.T) {
-	change := func(c *Config) { busy(c); shortLog(c) }
-	w := newCluster(t, 3, 1, change)
-	w.setLatency(20 * time.Millisecond)
-	var sent atomic.Int64
-	w.corrupt = func(_, _ uint64, to io.Writer) io.Writer {
-		sent.Add(1)
-		time.Sleep(300 * time.Millisecond) // simulate a slow network
-		return to
+	w := newCluster(t, 3, 1, shortLog)
+	leader := w.leader(0)
+	store := leader.store.Load()
+	holdResponses := func(held bool) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.mu.cut[[2]uint64{4, leader.id}] = held
 	}
-	w.must(0, "a=1")
-	stop := make(chan struct{})
-	wait := w.press(stop)
-	w.far[4].Store(int64(80 * time.Millisecond)) // the round trip exceeds the truncation interval
-	eventually(t, "truncation", func() bool {
-		st, _ := w.leader(0).store.Load().ShardStatus(0)
-		return st.FirstIndex > 1000
+	checkpoint := func(commands int) (index uint64) {
+		for i := range commands {
+			index = w.must(0, fmt.Sprintf("k%d=1", i)).Index
+		}
+		if err := store.CheckpointAt(t.Context(), 0, index); err != nil {
+			t.Fatal(err)
+		}
+		return index
+	}
+	first := checkpoint(100)
+	var snapshots atomic.Int64
+	lagging := make(chan struct{})
+	w.stream = func(write func(io.Writer) error, receive func(io.Reader) error) error {
+		var snapshot bytes.Buffer
+		if err := write(&snapshot); err != nil {
+			return err
+		}
+		if snapshots.Add(1) == 1 {
+			holdResponses(true)
+			<-lagging
+		}
+		return receive(&snapshot)
+	}
+	follower := w.add(4, shortLog)
+	follower.open(t)
+	if err := follower.store.Load().Create(0, founders); err != nil {
+		t.Fatal(err)
+	}
+	if err := w.change(0, Change{AddLearner, 4}); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "a snapshot is in transit", func() bool { return snapshots.Load() > 0 })
+	checkpoint(100) // the transfer outlasts the log's retention
+	close(lagging)
+	var received uint64
+	eventually(t, "the follower has the snapshot", func() bool {
+		status, _ := follower.store.Load().ShardStatus(0)
+		received = status.CheckpointIndex
+		return received >= first
 	})
-	w.admit(4, 0, change)
-	close(stop)
-	wait()
-	if n := sent.Load(); n > 5 { // ideally one, but bursts can outrun log retention
-		t.Errorf("%d snapshots", n)
+	checkpoint(10)
+	last := checkpoint(10)
+	eventually(t, "the leader's status shows the second checkpoint", func() bool {
+		status, _ := store.ShardStatus(0)
+		return status.CheckpointIndex >= last
+	})
+	if status, _ := store.ShardStatus(0); status.FirstIndex > received+1 {
+		t.Errorf("the leader's log starts at %d, want at most %d, which follows the snapshot", status.FirstIndex, received+1)
 	}
+	holdResponses(false)
+	w.promote(4, 0)
 	w.converge(1)
 }
 
