@@ -407,6 +407,8 @@ func same(t *testing.T, a, b *replica) {
 type life struct {
 	state shard.State
 	epoch uint64
+
+	expiredHolder string // the agent of the last attempt, if its lease has expired
 }
 
 // follow checks a task's lifecycle invariants using only its events.
@@ -420,13 +422,22 @@ func follow(t *testing.T, lives map[shard.TaskID]*life, e Event) {
 	if e.From == 0 && l.state.Terminal() { // the ID was reused after eviction
 		*l = life{}
 	}
+	isLateResult := e.State == shard.StateCompleted && e.Agent == l.expiredHolder
+	waited := l.state == shard.StateReady || l.state == shard.StateSubmitted
+	reusesEpoch := e.Agent != "" && e.Epoch == l.epoch && !e.Logged && waited
 	switch {
 	case e.From != l.state:
 		t.Fatalf("%s: leaves %s, was in %s", e.ID, e.From, l.state)
 	case l.state.Terminal() && !follows(l.state, &e):
 		t.Fatalf("%s: from %s to %s", e.ID, l.state, e.State)
-	case e.Agent != "" && e.Epoch <= l.epoch && !e.Logged && (l.state == shard.StateReady || l.state == shard.StateSubmitted) || e.Epoch < l.epoch:
+	case reusesEpoch && !isLateResult || e.Epoch < l.epoch:
 		t.Fatalf("%s: epoch %d after %d", e.ID, e.Epoch, l.epoch)
+	}
+	if e.Agent != "" || e.Epoch != l.epoch {
+		l.expiredHolder = ""
+	}
+	if e.Agent != "" && !e.Settled {
+		l.expiredHolder = e.Agent
 	}
 	l.state, l.epoch = e.State, e.Epoch
 }
