@@ -50,3 +50,13 @@ func (t *Tasks) loadLazyFloor() error {
 	t.lazyFloor = lazyFloor{r.Uint(), r.Int()}
 	return r.End()
 }
+
+// raiseEpoch raises a task's epoch to floor. A task that is being retried still counts as finished, so its epoch is part
+// of endedSum. Before format 9, the sum keeps a remainder of the old epoch, which is the same on every replica.
+func (t *Tasks) raiseEpoch(e *entry, floor uint64) {
+	before := e.sum()
+	e.epoch = max(e.epoch, floor)
+	if e.state.Terminal() && t.journal.Rules >= shard.Format9 {
+		t.endedSum += e.sum() - before
+	}
+}

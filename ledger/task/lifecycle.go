@@ -605,7 +605,7 @@ func (t *Tasks) requeue(i uint32, e *entry, by string, fromStep uint32, resumed 
 	// floor is above all epochs of that history (restored.go), so it rejects the report. An effect keeps its epoch,
 	// because a low one makes [Tasks.move] verify it first.
 	if e.guarantee != shard.ExactlyOnce && e.created <= t.restoredAt {
-		e.epoch = max(e.epoch, floor)
+		t.raiseEpoch(e, floor)
 	}
 	// A task that was never ready or leased waits for its dependencies again. Only a lease has an epoch above the floor.
 	if t.journal.Rules >= shard.Format2 && e.x != nil && e.ready == 0 && e.epoch <= floor {

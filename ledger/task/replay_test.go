@@ -21,12 +21,17 @@ var (
 	opsFlag   = flag.Int("ops", 4000, "commands a replay test applies")
 )
 
-// randomLog generates commands for a few dozen tasks. Most are valid; some are malformed or target
+const commandsPerEntry = 3
+
+// randomLog generates n commands for a few dozen tasks. Most are valid; some are malformed or target
 // finished or unknown tasks. Half of the records use version 1, and a quarter of the commands run
-// in the newest format.
+// in the newest format. Another n/4 commands follow, with a restore and [newerCommands] among them.
 func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 	var ids []shard.TaskID
-	now := int64(1_000_000)
+	now, ledgerTime := int64(1_000_000), int64(0)
+	newer := newerCommands{r: r}
+	// A restore starts its entry, because only this test checkpoints within one.
+	restoreAt := (n + n/8) / commandsPerEntry * commandsPerEntry
 	pick := func() shard.TaskID {
 		if len(ids) == 0 || r.IntN(50) == 0 {
 			return shard.NewTaskID(1, now, r.Uint64())
@@ -36,7 +41,7 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 		}
 		return ids[r.IntN(len(ids))]
 	}
-	for i := range n {
+	for i := range n + n/4 {
 		if now += r.Int64N(300); r.IntN(20) == 0 {
 			now -= 1000 // a proposer whose clock is behind
 		}
@@ -87,10 +92,22 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 				ids = append(ids, d.ID)
 			}
 		}
-		if i == n/2 || i == n*3/4 {
-			c = map[bool]shard.Command{true: &shard.AuditFormat{Version: shard.AuditFormatNow}, false: &shard.Format{Version: shard.FormatNow}}[i == n/2]
+		ledgerTime = max(ledgerTime, now)
+		switch {
+		case i == n/2:
+			c = &shard.AuditFormat{Version: shard.AuditFormatNow}
+		case i == n*3/4:
+			c = &shard.Format{Version: shard.FormatNow}
+		case i == restoreAt:
+			c = newer.restore(ledgerTime)
+		case i >= n && r.IntN(3) == 0:
+			c = newer.next(now, pick)
+			if s, ok := c.(*Submit); ok {
+				ids = append(ids, s.ID)
+			}
 		}
-		log, at = append(log, withCustomer(c, i, n).Append(nil)), append(at, shard.At{Index: uint64(i/3 + 1), Term: 1, TimeMillis: now})
+		log = append(log, withCustomer(c, i, n).Append(nil))
+		at = append(at, shard.At{Index: uint64(i/commandsPerEntry + 1), Term: newer.term(), TimeMillis: now})
 	}
 	return log, at
 }
@@ -294,6 +311,9 @@ func replayLog(t *testing.T, r *rand.Rand, log [][]byte, at []shard.At) *replica
 	lives := map[shard.TaskID]*life{}
 	for i := range log {
 		outcomes[i], wantEvents[i] = uninterrupted.s.Apply(at[i], log[i], nil)
+		if i < ops*4/5 && uninterrupted.cold.Gets.Load() != 0 { // the newer commands add steps, whose index is on disk
+			t.Fatal("a shard without a checkpoint read from storage")
+		}
 		changed[i] = uninterrupted.s.Changed()
 		for _, e := range wantEvents[i] {
 			follow(t, lives, e)
@@ -304,9 +324,6 @@ func replayLog(t *testing.T, r *rand.Rand, log [][]byte, at []shard.At) *replica
 	}
 	checkInvariants(t, uninterrupted.s)
 	checkEndedSum(t, uninterrupted.s)
-	if uninterrupted.cold.Gets.Load() != 0 {
-		t.Fatal("a shard without a checkpoint read from storage")
-	}
 	for i := 0; i < ops; i++ {
 		o, events := disturbed.s.Apply(at[i], log[i], nil)
 		if o != outcomes[i] || !reflect.DeepEqual(events, wantEvents[i]) {

@@ -183,7 +183,8 @@ const newWorkWaitMillis = 60_000
 func (t *Tasks) doubt(i uint32, e *entry, newWork bool) {
 	q, reason := Inquiry{Restored: true, Uncounted: true}, mayHaveRunReason
 	if t.journal.Rules >= shard.Format4 {
-		q.RetryMillis, e.epoch = e.notBefore, max(e.epoch, t.losses.Last().EpochFloor)
+		q.RetryMillis = e.notBefore
+		t.raiseEpoch(e, t.losses.Last().EpochFloor)
 	}
 	if t.losses.Last().Salvaged {
 		reason = "it may have run in the lost part of the log"
