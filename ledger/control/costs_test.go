@@ -109,7 +109,8 @@ func TestCostsEqualTheSumOfTheCalls(t *testing.T) {
 		for q := *filter; q.By < 2*CostByAgent; q.By++ {
 			want := map[CostKey]CostUsage{}
 			for _, x := range calls {
-				if k := (&CostKey{uint32(x.Millis / dayMillis), x.Task, x.Fleet, x.Credential, x.Model, x.Agent, false, x.Customer}).project(q.By); keep(&x) {
+				if keep(&x) {
+					k := (&CostKey{uint32(x.Millis / dayMillis), x.Task, x.Fleet, x.Credential, x.Model, x.Agent, false, x.Customer}).project(q.By)
 					u := want[k]
 					u.add(x.costUsage())
 					want[k] = u

@@ -52,7 +52,8 @@ func (n *Credentials) checkCustomers(add route.AddCheck, budgets []budgetState) 
 	for _, b := range budgets {
 		spent, hasUnaccounted := 0, false
 		b.customers.EachCurrent(b.now, func(a *control.Account, limit uint64) {
-			if u := n.usageOf(a); a.Meter.Money() || a.Meter.Tokens() {
+			if a.Meter.Money() || a.Meter.Tokens() {
+				u := n.usageOf(a)
 				hasUnaccounted = hasUnaccounted || u.unaccounted > 0
 				if u.used >= limit {
 					spent++
