@@ -28,11 +28,12 @@ func (t *proxyTransport) sendUntilAdmitted(req *http.Request, caller *scope) (*h
 	}
 	for isCounted := false; ; {
 		resp, othersInFlight, err := t.sendCounted(req, caller)
+		isAbandoned := err != nil && req.Context().Err() != nil // the transport's own timeout, as of a dial, is not the caller's
+		if isCounted && !isAbandoned {
+			caller.limitWaits.Add(-1)
+		}
 		if err != nil {
 			return nil, err
-		}
-		if isCounted {
-			caller.limitWaits.Add(-1)
 		}
 		limitEnds := resp.Header.Get(waitHeader) == "limit" && resp.Header.Get("Retry-After-Ms") != ""
 		mayRepeatTool := othersInFlight || caller.toolRan.Load()
