@@ -136,6 +136,28 @@ func TestSessionGapOutlivesItsMarkedTask(t *testing.T) {
 	})
 }
 
+func TestSessionGapIsMarkedOnAShardOfOtherNodes(t *testing.T) {
+	nodetest.Run(t, minuteRetention(7, 4), func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		must(c.Admin.SetRetention(t.Context(), api.Retention{FleetID: api.DefaultFleet, TasksMillis: time.Minute.Milliseconds(),
+			KeysMillis: time.Minute.Milliseconds(), ExtensionMillis: new(int64(0))}))(t)
+		var open, finished []string
+		for i := range 16 {
+			job := batchJob
+			job.SessionID = fmt.Sprint("batch-", i)
+			job.IdempotencyKey = fmt.Sprint("open-", i) // keys spread a session's tasks over the shards
+			open = append(open, c.Submit(job))
+			job.IdempotencyKey = fmt.Sprint("finished-", i)
+			finished = append(finished, finishedTasks(c, 1, job)...)
+		}
+		c.Advance(2 * time.Minute)
+		expect(t, "finished tasks", countStored(c, finished...), 0)
+		for i, id := range open {
+			expect(t, fmt.Sprint("a gap in session ", i), c.Task(id).SessionGap, true)
+		}
+	})
+}
+
 func TestOpenSessionYieldsToShortSpace(t *testing.T) {
 	const budget = 64 << 20
 	for name, fill := range map[string]func(*testing.T, *nodetest.Cluster){

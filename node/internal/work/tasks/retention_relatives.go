@@ -247,7 +247,9 @@ func (s *evictions) markGaps(tasks []*task.Task) {
 	}
 	for shard, ids := range s.findRelatives(relations, evicted) {
 		ids = slices.DeleteFunc(ids, ledger.TaskID.IsZero)
-		if len(ids) == 0 || s.n.FormatOf(uint32(shard)) < ledger.Format8 {
+		// This node may have no replica of the shard. The control shard adopts a format after all others.
+		format := max(s.n.FormatOf(uint32(shard)), s.n.FormatOf(ledger.ControlShard))
+		if len(ids) == 0 || format < ledger.Format8 {
 			continue
 		}
 		if s.n.Do(s.n.Ctx, uint32(shard), []ledger.Command{&task.MarkSessionGap{IDs: ids}})[0].Err != nil {
