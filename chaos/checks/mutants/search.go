@@ -24,7 +24,7 @@ var (
 // checksFor returns the checks that reach a mutant's code, in the order in which they take turns.
 func checksFor(mutant string) []check {
 	switch area, _, _ := strings.Cut(mutant, "-"); area {
-	case "link":
+	case "link", "proxy":
 		return []check{siteSimulation}
 	case "sched":
 		return []check{chaosRun, clusterSimulation}

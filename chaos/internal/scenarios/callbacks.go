@@ -139,6 +139,7 @@ func (s *scenario) callbackEffect() {
 func (s *scenario) progressTicket() {
 	s.serve(func(a *attempt) any {
 		a.save(api.StepRequest{Name: "draft", Value: jsonOf("private-step")})
+		a.save(api.StepRequest{Name: "reply", Value: jsonOf("public-text"), Streamed: true})
 		a.publish("public-value")
 		return "private-result"
 	})
@@ -158,7 +159,7 @@ func (s *scenario) progressTicket() {
 			s.expect("a valid ticket", stream.code, accepted)
 			return strings.Contains(stream.body, "event: "+api.StreamEventEnd)
 		}, true)
-		for _, part := range []string{"private-step", "private-result", "public-value"} {
+		for _, part := range []string{"private-step", "private-result", "public-text", "public-value"} {
 			if strings.Contains(stream.body, part) {
 				found = append(found, part)
 			}
@@ -166,8 +167,8 @@ func (s *scenario) progressTicket() {
 		return found
 	}
 	progress := ticket(api.TicketScopeProgress)
-	s.expect("the stream of a progress ticket", visible(progress), "[public-value]")
-	s.expect("the stream of a full ticket", visible(ticket("")), "[private-step private-result public-value]")
+	s.expect("the stream of a progress ticket", visible(progress), "[public-text public-value]")
+	s.expect("the stream of a full ticket", visible(ticket("")), "[private-step private-result public-text public-value]")
 	s.expect("a file with a progress ticket", read(id+"/files/data", progress).code, "ticket_refused")
 	s.expect("another task's stream", read(other+"/stream", progress).code, "ticket_refused")
 	s.cancel(other)

@@ -1,9 +1,10 @@
 // Package scenarios is a workload of short scripts, each of which uses one feature and compares the whole outcome with
 // a fixed expectation. The cluster and site simulations run them under their faults.
 //
-// A script has a fleet of its own, and a worker that speaks the HTTP protocol without an SDK. Its expectations hold
-// whichever leases and responses are lost. It starts once the cluster has the newest ledger format. A restore starts it
-// again in a new fleet, unless it had ended before the backup. A wrong clock abandons the scripts that compare times.
+// A script has a fleet of its own, and usually a worker that speaks the HTTP protocol without an SDK. Its expectations hold
+// whichever leases and responses are lost. Except for held-format, it starts once the cluster has the newest ledger
+// format. A restore starts it again in a new fleet, unless it had ended before the backup. A wrong clock abandons the
+// scripts that compare times. The scripts that call the proxy run only in a secure cluster, such as the site simulation's.
 // To limit its CPU time, a seed omits a fifth of the scripts. Any two consecutive seeds run all of them.
 //
 // # Rules
@@ -19,10 +20,11 @@
 //   - callback: Only a saved ticket delivers, each body once and in order, up to the limit of unread calls.
 //   - callback-retry: A job that runs again has a new URL, and gets no call of the earlier one.
 //   - callback-effect: A retry or fork does not replace a URL that an effect has received.
-//   - progress-ticket: A progress ticket reads its task's published values, and no step, result or file.
+//   - progress-ticket: A progress ticket reads its task's streamed text and published values, and no other step, result or file.
 //   - file: A file is stored whole, and once.
 //   - lock, loan: A workflow's lock outlasts its leases, is lent only to its child, and ends with the task.
 //   - keyed: A key's state has each message once and in order, until it is deleted.
+//   - keyed-race: A message that a run was given but has not received goes to the next run, however the first one ends.
 //   - effect-retry, effect-moved: A retry, a fork or a renamed step repeats no effect, and a new call is a new effect.
 //   - resolution: An unknown effect without a verifier waits for a person's resolution of its latest attempt.
 //   - backoff: An outage outlasts a task's retries, and a retry delay lasts until a person ends it.
@@ -52,6 +54,12 @@
 //   - election: A fleet keeps its leader until that resigns, and the next has a higher term.
 //   - settings: A record of the control shard has its last value.
 //   - pool, isolation: Other fleets' agents and tokens, and revoked tokens, reach nothing of a fleet.
+//   - held-format: The requests of formats 8 and 9 are refused while an older format is held, and accepted afterwards.
+//   - direct-call: Only a submitter names a customer, whose plan and override then apply. A wait check sees both, and is
+//     not forwarded.
+//   - mcp-session: A spent budget admits a task's handshake, pings and lists, but no list request without a task.
+//   - tool-wait: A refused tool call releases its task, unless the next attempt would repeat a model call or a tool call.
+//   - prices: A call costs the price of its service tier, or of its seconds of audio.
 //   - schedule-times: Each time fires once, except those of a pause and those after a deletion.
 //   - schedule-missed, schedule-overlap: Each time has one recorded outcome, and none fires beside an open task.
 //   - schedule-catch-up: A time that is caught up waits for a late task, and is not skipped as an overlap.

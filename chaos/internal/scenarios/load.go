@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -38,6 +39,7 @@ const (
 	rightClocks             // it compares the cluster's times with its own
 	tokens
 	link
+	oldFormat // it starts before the cluster has the newest ledger format
 )
 
 var scripts = []script{
@@ -63,6 +65,7 @@ var scripts = []script{
 	{"backoff", (*scenario).backoff, nothing},
 	{"gate", (*scenario).gate, nothing},
 	{"keyed", (*scenario).keyed, nothing},
+	{"keyed-race", (*scenario).keyedRace, nothing},
 	{"undo", (*scenario).undo, nothing},
 	{"undo-key", (*scenario).undoKey, nothing},
 	{"session", (*scenario).session, nothing},
@@ -87,7 +90,12 @@ var scripts = []script{
 	{"election", (*scenario).election, nothing},
 	{"settings", (*scenario).settings, nothing},
 	{"pool", (*scenario).pool, nothing},
+	{"held-format", (*scenario).heldFormat, oldFormat},
 	{"isolation", (*scenario).isolation, tokens},
+	{"direct-call", (*scenario).directCall, tokens},
+	{"mcp-session", (*scenario).mcpSession, tokens},
+	{"tool-wait", (*scenario).toolWait, tokens},
+	{"prices", (*scenario).prices, tokens},
 	{"schedule-times", (*scenario).scheduleTimes, rightClocks},
 	{"schedule-missed", (*scenario).scheduleMissed, rightClocks},
 	{"schedule-overlap", (*scenario).scheduleOverlap, rightClocks},
@@ -109,7 +117,11 @@ type Config struct {
 	Seed uint64
 	// Client returns a new client with the given token or actor. By default it is a cluster administrator's.
 	Client func(client.Config) *client.Client
-	Secure bool // the cluster requires tokens
+	Secure bool // the cluster requires tokens, and stores credentials
+	// Serve starts a server that the cluster's proxy may call, and returns its URL. Only a secure cluster needs it.
+	Serve func(http.Handler) string
+	// FormatHeld reports whether the cluster certainly still holds a ledger format before 8. It is called concurrently.
+	FormatHeld func() bool
 	// Site makes the cluster a hub. The load then runs only the scripts that need a link, tokens or right clocks.
 	Site *Site
 	// Spread is the period in which the scripts start.
@@ -122,6 +134,7 @@ type Config struct {
 type Load struct {
 	cfg     Config
 	admin   *client.Client
+	origin  *origin // nil unless the cluster is secure
 	checks  *tally.Tally
 	rng     *rand.Rand
 	started int         // scenarios, including those that were abandoned
@@ -139,6 +152,10 @@ func Start(ctx context.Context, cfg Config) *Load {
 		rules = append(rules, s.name)
 	}
 	l := &Load{cfg: cfg, admin: cfg.Client(client.Config{}), checks: tally.New("scenarios", rules...), rng: rand.New(rand.NewPCG(cfg.Seed, 0))}
+	if cfg.Secure {
+		l.origin = &origin{served: map[string][]string{}}
+		l.origin.url = cfg.Serve(l.origin)
+	}
 	for i, s := range supported {
 		if uint64(i)%rotation != cfg.Seed%rotation {
 			l.start(ctx, s)
@@ -149,7 +166,7 @@ func Start(ctx context.Context, cfg Config) *Load {
 
 func (c *Config) supports(r requirement) bool {
 	switch r {
-	case nothing:
+	case nothing, oldFormat:
 		return c.Site == nil
 	case tokens:
 		return c.Secure
@@ -166,7 +183,7 @@ func (l *Load) start(ctx context.Context, script script) {
 	s.ctx, s.stop = context.WithCancel(ctx)
 	l.current = append(l.current, s)
 	delay := time.Duration(l.rng.Int64N(int64(l.cfg.Spread)))
-	if script.needs == rightClocks || strings.HasPrefix(script.name, "retention") { // they need an early start to end in time
+	if script.needs == rightClocks || script.needs == oldFormat || strings.HasPrefix(script.name, "retention") { // they need an early start
 		delay /= 8
 	}
 	l.running.Go(func() {
@@ -174,12 +191,18 @@ func (l *Load) start(ctx context.Context, script script) {
 		defer s.stop()
 		defer s.recoverAbort()
 		s.sleep(delay)
-		for s.format() < int(ledger.FormatNow) { // earlier formats keep their older rules
-			s.sleep(5 * time.Second)
+		if script.needs != oldFormat {
+			s.awaitNewestFormat() // earlier formats keep their older rules
 		}
 		script.run(s)
 		s.endedAt = time.Now()
 	})
+}
+
+func (s *scenario) awaitNewestFormat() {
+	for s.format() < int(ledger.FormatNow) {
+		s.sleep(5 * time.Second)
+	}
 }
 
 func (s *scenario) format() int {

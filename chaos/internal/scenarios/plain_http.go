@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"strings"
 	"time"
@@ -13,22 +14,38 @@ import (
 const (
 	plainTimeout = 5 * time.Second // of one try
 	accepted     = "accepted"      // the code of a response that is no error
+
+	upgradeNotFinished = "upgrade_not_finished"
+	formatWait         = 5 * time.Second // of a node, before it responds with that code
 )
 
 // plainRequest is a request that the SDK cannot send. It has no token unless its header has one.
 type plainRequest struct {
 	method, path, body string
 	header             http.Header
+	needsFormat        bool // makes upgradeNotFinished a final response
 }
 
 // plainResponse has the body of a response, and its error code or else accepted.
-type plainResponse struct{ code, body string }
+type plainResponse struct {
+	code, body string
+	header     http.Header
+}
 
-// sendPlain sends a request to random nodes until one gives a final response. Only the script's goroutine may call it.
+// adminHeader returns the header of an administrator's request.
+func (s *scenario) adminHeader() http.Header {
+	header := http.Header{}
+	if s.load.cfg.Secure {
+		header.Set("Authorization", "Bearer "+s.admin.Proxy("").Token)
+	}
+	return header
+}
+
+// sendPlain sends a request to random nodes until one gives a final response.
 func (s *scenario) sendPlain(r plainRequest) plainResponse {
 	for {
 		urls := s.admin.URLs()
-		response, err := s.tryPlain(urls[s.rng.IntN(len(urls))], r)
+		response, err := s.tryPlain(urls[rand.IntN(len(urls))], r)
 		if err == nil {
 			return response
 		}
@@ -39,13 +56,17 @@ func (s *scenario) sendPlain(r plainRequest) plainResponse {
 
 // tryPlain returns an error for a failure that a fault explains.
 func (s *scenario) tryPlain(node string, r plainRequest) (plainResponse, error) {
-	ctx, cancel := context.WithTimeout(s.ctx, plainTimeout)
+	timeout := plainTimeout
+	if r.needsFormat {
+		timeout += formatWait
+	}
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	request := must(http.NewRequestWithContext(ctx, r.method, node+r.path, strings.NewReader(r.body)))
+	request.Header.Set("Content-Type", "application/json")
 	for name := range r.header {
 		request.Header.Set(name, r.header.Get(name))
 	}
-	request.Header.Set("Content-Type", "application/json")
 	response, err := s.admin.Proxy("").HTTPClient.Do(request) // it has the client's network, and adds no token
 	if err != nil {
 		return plainResponse{}, err
@@ -53,12 +74,13 @@ func (s *scenario) tryPlain(node string, r plainRequest) (plainResponse, error) 
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode < http.StatusBadRequest {
-		return plainResponse{accepted, string(body)}, err
+		return plainResponse{accepted, string(body), response.Header}, err
 	}
-	if response.StatusCode >= http.StatusInternalServerError {
+	lacksFormat := r.needsFormat && strings.Contains(string(body), upgradeNotFinished)
+	if response.StatusCode >= http.StatusInternalServerError && !lacksFormat {
 		return plainResponse{}, fmt.Errorf("%s: %s", response.Status, body)
 	}
 	var refusal struct{ Code string }
 	check(json.Unmarshal(body, &refusal))
-	return plainResponse{refusal.Code, string(body)}, nil
+	return plainResponse{refusal.Code, string(body), response.Header}, nil
 }

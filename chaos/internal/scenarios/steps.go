@@ -208,6 +208,39 @@ func (s *scenario) loan() {
 	s.eventually("the rival's reservation", func() any { return s.reservation(rival).State }, api.ReservationHeld)
 }
 
+// keyedRace gives each run a second message, which it withdraws as the loser of a race. The run then completes, continues
+// or fails. The next run must get that message.
+func (s *scenario) keyedRace() {
+	key := api.KeyRef{FleetID: s.fleet, Capability: action + ":chat", Key: "room"}
+	run := s.spec("chat")
+	run.IdempotencyKey = ""
+	for _, m := range []string{"first", "continue", "second", "fail", "last"} {
+		must(s.admin.SendKeyed(s.ctx, api.KeyedSend{Task: run, Key: key.Key, Name: "message", Value: jsonOf(m), IdempotencyKey: m}))
+	}
+	s.serve(func(a *attempt) any {
+		var state []json.RawMessage
+		if len(a.Input) > 0 {
+			check(json.Unmarshal(a.Input, &state))
+		}
+		message := a.waitFor(1, signalStep("message#1"), signalStep("message#2"))[0].Value
+		state = append(state, message)
+		loser := []string{"message#2"}
+		if text(message) == `"continue"` {
+			must(a.client.Continue(s.ctx, a.TaskID, api.ContinueRequest{AgentID: a.agent, Epoch: a.Epoch, Input: jsonOf(state), Withdrawn: loser}))
+			check(errLeaseEnded)
+		}
+		must(a.client.SaveSteps(s.ctx, a.TaskID, api.StepsRequest{AgentID: a.agent, Epoch: a.Epoch, Withdrawn: loser}))
+		if text(message) == `"fail"` {
+			a.fail("broken")
+		}
+		return state
+	})
+	s.eventually("the open run", func() any { return must(s.admin.KeyedState(s.ctx, key)).OpenTaskID }, "")
+	state := func() any { return must(s.admin.KeyedState(s.ctx, key)).State }
+	s.expect("the state", state(), `["first","continue","second","last"]`)
+	s.keep("the state", state)
+}
+
 // keyed appends messages to a key's state, deletes the state, and starts again.
 func (s *scenario) keyed() {
 	s.serve(func(a *attempt) any {

@@ -244,10 +244,8 @@ func (s *scenario) retryOnce() {
 	child := s.awaitStep(id, "child").TaskID
 	path := "/v1/tasks/" + []string{id, child}[s.rng.IntN(2)] + "/retry"
 	retry := func(number int) string {
-		header := http.Header{"Idempotency-Key": {fmt.Sprint("retry-", number)}}
-		if s.load.cfg.Secure {
-			header.Set("Authorization", "Bearer "+s.admin.Proxy("").Token)
-		}
+		header := s.adminHeader()
+		header.Set("Idempotency-Key", fmt.Sprint("retry-", number))
 		s.expect("a retry", s.sendPlain(plainRequest{method: http.MethodPost, path: path, body: "{}", header: header}).code, accepted)
 		return fmt.Sprint(s.await(id, "failed").Epoch, s.await(child, "failed").Epoch)
 	}

@@ -26,10 +26,6 @@ func (s *simulation) startModel(seed uint64, withJobs bool) {
 	urls := s.c.URLs()[:founders]
 	connect := func() *client.Client { return s.c.Client(client.Config{URLs: urls}) }
 	transport := s.c.BusyTransport()
-	serve := func(provider http.Handler) string {
-		url, _ := s.c.Mock(provider)
-		return url
-	}
 	report := func(rule, format string, args ...any) {
 		if aborted := s.t.Failed(); !aborted || rule != "incomplete" {
 			s.report(rule, format, args...)
@@ -37,7 +33,13 @@ func (s *simulation) startModel(seed uint64, withJobs bool) {
 	}
 	// Workloads with one seed would make the same choices.
 	s.model.jobs = chaos.StartJobs(s.t.Context(), chaos.JobsConfig{Seed: seed + 1<<32, URLs: urls, Transport: transport, Connect: connect, Idle: !withJobs, Report: report})
-	s.model.spending = chaos.StartSpending(s.t.Context(), chaos.SpendingConfig{Seed: seed + 2<<32, URLs: urls, Transport: transport, Serve: serve, HasKey: s.c.Key() != nil, Report: report})
+	s.model.spending = chaos.StartSpending(s.t.Context(), chaos.SpendingConfig{Seed: seed + 2<<32, URLs: urls, Transport: transport, Serve: s.serveOrigin, HasKey: s.c.Key() != nil, Report: report})
+}
+
+// serveOrigin starts a server that the proxy may call, and returns its URL.
+func (s *simulation) serveOrigin(origin http.Handler) string {
+	url, _ := s.c.Mock(origin)
+	return url
 }
 
 // ifSpending tells the spending workload of a fault. The site simulation shares the faults, but has no model.

@@ -302,6 +302,7 @@ func (s *simulation) releaseFormat(*nodetest.Node, time.Duration) {
 	if !s.held.Load() {
 		return
 	}
+	s.releasing.Store(true)
 	s.request("release", func(ctx context.Context) error {
 		_, err := s.c.Admin.ReleaseFormat(ctx)
 		if err == nil {

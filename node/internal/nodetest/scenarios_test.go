@@ -18,8 +18,9 @@ func (s *simulation) startScenarios(seed uint64, spread time.Duration, site *cha
 		cfg.URLs = urls
 		return host.Client(cfg)
 	}
-	s.scenarios = chaos.StartScenarios(s.t.Context(),
-		chaos.ScenarioConfig{Seed: seed, Client: connect, Secure: s.c.AdminToken != "", Site: site, Spread: spread, Report: s.report})
+	held := func() bool { return s.held.Load() && !s.releasing.Load() }
+	s.scenarios = chaos.StartScenarios(s.t.Context(), chaos.ScenarioConfig{Seed: seed, Client: connect, Secure: s.c.AdminToken != "",
+		Serve: s.serveOrigin, FormatHeld: held, Site: site, Spread: spread, Report: s.report})
 }
 
 // finishScenarios runs the loop until the scripts have ended.

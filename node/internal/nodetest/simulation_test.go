@@ -59,11 +59,13 @@ type simulation struct {
 
 	scenarios *chaos.Scenarios
 	idle      *idleWatch
+	late      *lateMessages // nil unless the simulation repeats cross-shard messages
 
 	clocks     sync.Map     // offset by node ID
 	ticks      atomic.Int64 // iterations of the loop
 	heldFormat uint8        // the nodes' setting
 	held       atomic.Bool  // the format may still be held
+	releasing  atomic.Bool  // the format may have been released
 	badDisk    int          // index of the only node that gets damaged, so that every shard keeps an intact quorum
 	grown      bool
 	restores   int
@@ -87,6 +89,7 @@ type era struct {
 	backup   atomic.Pointer[string]       // the path, once the backup is complete
 	applied  map[uint32]uint64            // the highest index of each shard on any node
 	current  map[*nodetest.Node]time.Time // when a node last had all of those
+	repeated map[uint32]uint64            // the last cross-shard message of each shard that was repeated
 }
 
 type timer struct {
@@ -130,6 +133,8 @@ func simulate(t *testing.T, seed uint64) {
 		indexChecks := map[string]int{"index/backlog": 0, "index/search": 0}
 		defer printChecks(indexChecks)
 		defer s.watchIdleAgents()()
+		stopRepeating := s.repeatMessagesLate(seed)
+		defer stopRepeating()
 		s.pass(8 * time.Second)
 		for range *duration / (2 * time.Second) {
 			s.pass(s.upTo(4 * time.Second))
@@ -137,6 +142,7 @@ func simulate(t *testing.T, seed uint64) {
 			s.awaitSuspects()
 			s.operate(pick(s.rng, names...))
 		}
+		stopRepeating()
 		if seed%2 == 1 {
 			s.outlastRequests()
 		}
@@ -177,7 +183,8 @@ func (s *simulation) report(rule, format string, args ...any) {
 }
 
 func (s *simulation) beginEra() {
-	s.era = &era{members: slices.Clone(s.c.Nodes[:founders]), leaving: map[*nodetest.Node]string{}, applied: map[uint32]uint64{}, current: map[*nodetest.Node]time.Time{}}
+	s.era = &era{members: slices.Clone(s.c.Nodes[:founders]), leaving: map[*nodetest.Node]string{}, applied: map[uint32]uint64{}, current: map[*nodetest.Node]time.Time{},
+		repeated: map[uint32]uint64{}}
 	s.era.ctx, s.era.cancel = context.WithCancel(s.t.Context())
 }
 
@@ -239,6 +246,7 @@ func (s *simulation) pass(d time.Duration) {
 		}
 		s.noteProgress()
 		s.inspectQueues()
+		s.sampleOutboxes()
 	}
 }
 
