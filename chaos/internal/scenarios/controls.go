@@ -90,6 +90,35 @@ func (s *scenario) limit() {
 	s.await(second, "completed")
 }
 
+// limitRounds lets a task return the only slot of its limit at each of many sleeps. The messages about its earlier
+// requests for that slot may arrive late.
+func (s *scenario) limitRounds() {
+	const sleeps = 12
+	must(s.admin.PutLimit(s.ctx, api.Limit{FleetID: s.fleet, Name: "slot", Running: 1}))
+	s.serve(func(a *attempt) any {
+		var naps []api.StepRequest
+		for i := range sleeps {
+			naps = append(naps, api.StepRequest{Name: fmt.Sprint("nap-", i), DueInSeconds: new(float64(i + 1))})
+		}
+		finished := 0
+		for _, nap := range a.save(naps...) {
+			if nap.State == api.StepDone {
+				finished++
+			}
+		}
+		a.waitFor(min(finished+1, sleeps), naps...)
+		if finished < sleeps { // another sleep has just ended
+			a.waitFor(sleeps, naps...)
+		}
+		return true
+	})
+	s.awaitResult(s.submit("main", func(t *api.TaskSpec) { t.Limit = &api.TaskLimit{Name: "slot"} }), true)
+	s.eventually("the slot is free", func() any {
+		usage := must(s.admin.Limit(s.ctx, s.fleet, "slot")).Usage
+		return usage != nil && usage.Running+usage.Waiting == 0
+	}, true)
+}
+
 // pool serves a closed fleet through its pool. Neither a shared agent nor another fleet's may get its tasks.
 func (s *scenario) pool() {
 	pool := s.fleet + ".pool"

@@ -49,6 +49,7 @@
 //   - customer-override: An override changes only its own amounts, for one customer, and outlasts a change of the budget.
 //   - deadline: Deadlines and delays pass, but not early.
 //   - pause, limit: A task starts when no pause covers it and its limit has room, and not before.
+//   - limit-rounds: A task that suspends many times gets its slot back each time, and leaves it free.
 //   - reservations: Conflicting requests are granted one at a time, in order, with rising epochs.
 //   - mail: An inbox has each unread message once and in order, in its own fleet.
 //   - election: A fleet keeps its leader until that resigns, and the next has a higher term.

@@ -85,6 +85,7 @@ var scripts = []script{
 	{"deadline", (*scenario).deadline, rightClocks},
 	{"pause", (*scenario).pause, nothing},
 	{"limit", (*scenario).limit, nothing},
+	{"limit-rounds", (*scenario).limitRounds, nothing},
 	{"reservations", (*scenario).reservations, nothing},
 	{"mail", (*scenario).mail, nothing},
 	{"election", (*scenario).election, nothing},
