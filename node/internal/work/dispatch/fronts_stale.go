@@ -7,6 +7,7 @@ package dispatch
 //
 //   - A planned take that has leased nothing only discards stale entries. The agent's node then plans again, with the
 //     corrected front. A run of stale entries thus costs one more plan, whatever its length.
+//   - Such a take costs its fleet and its priority no turn; see fronts_turns.go.
 //   - The first valid handle returns to the front of its queue. A shared queue cannot be read without taking from it,
 //     because its slots are not atomic and are reused.
 //   - An unplanned take skips all stale entries. A call falls back on it after maxPlans or maxLatePlans, so stale entries

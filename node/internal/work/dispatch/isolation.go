@@ -74,6 +74,7 @@ func (d *Dispatcher) leaseInTurn(ctx context.Context, s *agentSlot, w *sched.Wor
 // leaseAbove leases queued tasks whose priority is higher than the given one, without waiting for new ones.
 func (d *Dispatcher) leaseAbove(ctx context.Context, s *agentSlot, w *sched.Worker, caps []string, room int, priority task.Priority, only *Selection) []api.Lease {
 	var got []lease.Grant
+	turns := keptTurns{plansLeft: maxTurnPlans}
 	for plans := 0; plans < maxPlans && len(got) == 0; plans++ { // a plan may only discard stale handles
 		list := d.Depths.sources(s.remoteLanes(nil, caps, d.router.ID.RaftID, 0), caps, 0)
 		list = slices.DeleteFunc(d.localSources(list, s.agent, w, caps), func(x sched.Source) bool {
@@ -82,7 +83,7 @@ func (d *Dispatcher) leaseAbove(ctx context.Context, s *agentSlot, w *sched.Work
 		if len(list) == 0 {
 			return nil
 		}
-		got = d.takePlanned(s, w, caps, queueLimit(ctx, room), list)
+		got = d.takePlanned(s, w, caps, queueLimit(ctx, room), list, &turns)
 	}
 	got = only.keep(got)
 	if len(got) == 0 {

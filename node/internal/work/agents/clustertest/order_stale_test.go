@@ -4,6 +4,7 @@ package clustertest_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -156,6 +157,42 @@ func TestStaleHandlesAreSkippedUnderAnEarlierFormat(t *testing.T) {
 		got, err := n.Lease(t.Context(), api.LeaseRequest{AgentID: "a", WaitSeconds: 30})
 		if trips := time.Since(began) / (2 * latency); err != nil || len(got.Tasks) != 1 || trips > 2 {
 			t.Errorf("leased %d tasks (%v) in %d round trips, want one task in at most 2", len(got.Tasks), err, trips)
+		}
+	})
+}
+
+// addSpoiled submits count tasks that stay ready, each behind three that are then cancelled.
+func (q *queueOrder) addSpoiled(count int, target string, spec api.TaskSpec) {
+	var cancelled []string
+	for range count {
+		cancelled = append(cancelled, q.add(4, target, spec)[:3]...)
+	}
+	q.cancel(cancelled)
+	q.Advance(time.Second)
+}
+
+func countOf(targets []string, target string) int {
+	return len(slices.DeleteFunc(slices.Clone(targets), func(x string) bool { return x != target }))
+}
+
+// A fleet whose tasks keep expiring has a stale handle at each of its turns. Only several leaders need plans.
+func TestStaleHandlesCostAFleetNoTurn(t *testing.T) {
+	inLayout(t, nodetest.Options{Nodes: 3, Shards: 4}, func(t *testing.T, q *queueOrder) {
+		q.add(50, "batch", api.TaskSpec{FleetID: "batch"})
+		q.addSpoiled(40, "live", api.TaskSpec{FleetID: "live"})
+		q.take(20, 1) // a fleet's first turn comes at random
+		if got := q.take(30, 1); countOf(got, "live") != 15 {
+			t.Errorf("leased %v, want half of them from each fleet", got)
+		}
+	})
+}
+
+func TestStaleHandlesOvertakeNoTask(t *testing.T) {
+	forEachLayout(t, func(t *testing.T, q *queueOrder) {
+		q.add(10, "oldest", api.TaskSpec{Priority: "low"})
+		q.addSpoiled(60, "high", api.TaskSpec{Priority: "high"})
+		if got := q.take(56, 1); countOf(got, "oldest") != 3 {
+			t.Errorf("leased %v, want the oldest task at one lease in 16", got)
 		}
 	})
 }
