@@ -42,8 +42,8 @@
 // standard input.
 //
 // If a task is cancelled, times out, is reassigned or exceeds Timeout, the command's process group
-// gets SIGTERM. The other groups of its session get SIGTERM when the command has exited, because until
-// then it may forward the signal. After Grace, the whole session gets SIGKILL (session_linux.go).
+// gets SIGTERM. The other groups of its session get it too, unless a process of the command's group has
+// a handler, which may forward it. After Grace, the whole session gets SIGKILL (session_linux.go).
 // If the lease cannot be renewed, the session is killed before it expires.
 // When the command exits by itself, only the processes left
 // in its process group are killed.

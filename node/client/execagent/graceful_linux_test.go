@@ -10,17 +10,20 @@ import (
 	"time"
 )
 
-// stopScript runs script in bash, and stops it when it has written a line to the FIFO "up". The script can start
+// stopScript runs script in a shell, and stops it when it has written a line to the FIFO "up". The script can start
 // tool.sh with the given text. The result is the content of the file "log" when the command counts as ended.
-func stopScript(t *testing.T, script, tool string) string {
+func stopScript(t *testing.T, shell, script, tool string, grace time.Duration) string {
 	t.Helper()
+	if _, err := exec.LookPath(shell); err != nil {
+		t.Skip(err)
+	}
 	dir := t.TempDir()
 	up := openFifo(t, filepath.Join(dir, "up"))
 	openFifo(t, filepath.Join(dir, "ready"))
 	if err := os.WriteFile(filepath.Join(dir, "tool.sh"), []byte(tool), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("bash", "-c", script)
+	cmd := exec.Command(shell, "-c", script)
 	cmd.Dir = dir
 	p, err := start(cmd, nil)
 	if err != nil {
@@ -33,7 +36,7 @@ func stopScript(t *testing.T, script, tool string) string {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	stopped := make(chan bool, 1)
-	go func() { stopped <- p.supervise(ctx, time.Hour) }()
+	go func() { stopped <- p.supervise(ctx, grace) }()
 	if !next(t, stopped, "end of the command") {
 		t.Error("the command does not count as stopped")
 	}
@@ -49,7 +52,7 @@ func TestStopLeavesForwardingToTheCommand(t *testing.T) {
 		read -r x <ready; echo >up; wait`
 	const tool = `trap 'echo direct >>log; exit' TERM; trap 'echo forwarded >>log; exit' USR1
 		echo >ready; while :; do sleep 0.05; done`
-	if log := stopScript(t, wrapper, tool); log != "forwarded\n" {
+	if log := stopScript(t, "bash", wrapper, tool, time.Hour); log != "forwarded\n" {
 		t.Errorf("the tool logged %q, want only the forwarded signal", log)
 	}
 }
@@ -59,7 +62,53 @@ func TestOtherGroupsGetTheRestOfTheGracePeriod(t *testing.T) {
 	const script = `set -m; sh tool.sh & set +m; read -r x <ready; echo >up; wait`
 	const tool = `trap 'echo term >>log; sleep 0.3; echo clean >>log; exit' TERM
 		echo >ready; while :; do sleep 0.05; done`
-	if log := stopScript(t, script, tool); log != "term\nclean\n" {
+	if log := stopScript(t, "bash", script, tool, time.Hour); log != "term\nclean\n" {
 		t.Errorf("the tool logged %q, want one SIGTERM and its cleanup", log)
+	}
+}
+
+// The command exits while the tool cleans up. The wrapper forwards SIGTERM as SIGUSR1.
+func TestCleanupGetsNoSecondSignalWhenTheCommandExits(t *testing.T) {
+	t.Parallel()
+	const startTool = `set -m; sh tool.sh & tool=$!; set +m; `
+	const tool = `trap 'echo direct >>log' TERM; trap 'forwarded=1' USR1
+		echo >ready; until [ "$forwarded" ]; do sleep 0.05; done; sleep 0.3; echo clean >>log`
+	for name, script := range map[string]string{
+		"wrapper":        startTool + `trap 'kill -USR1 $tool; exit' TERM; read -r x <ready; echo >up; wait`,
+		"nested wrapper": startTool + `(trap 'kill -USR1 $tool; exit' TERM; read -r x <ready; sleep 1000 & echo >up; wait); echo finished`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if log := stopScript(t, "bash", script, tool, time.Hour); log != "clean\n" {
+				t.Errorf("the tool logged %q, want only its cleanup", log)
+			}
+		})
+	}
+}
+
+func TestHandlerThatDoesNotForwardLeavesOtherGroupsToSIGKILL(t *testing.T) {
+	t.Parallel()
+	const script = `set -m; sh tool.sh & set +m; trap exit TERM; read -r x <ready; echo >up; wait`
+	const tool = `trap 'echo term >>log; exit' TERM; echo >ready; while :; do sleep 0.05; done`
+	if log := stopScript(t, "bash", script, tool, 500*time.Millisecond); log != "" {
+		t.Errorf("the tool logged %q, want no SIGTERM", log)
+	}
+}
+
+func TestScriptWithoutAHandlerHasItsOtherGroupsSignalled(t *testing.T) {
+	t.Parallel()
+	const tool = `trap 'echo term >log; exit' TERM; echo >ready; while :; do sleep 0.05; done`
+	const plain = `(read -r x <ready; echo >up) & timeout 1000 sh tool.sh; echo finished`
+	for name, c := range map[string]struct{ shell, script string }{
+		"bash":            {"bash", plain},
+		"dash":            {"dash", plain},
+		"ignored SIGTERM": {"bash", `timeout 1000 sh tool.sh & trap '' TERM; read -r x <ready; echo >up; wait`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if log := stopScript(t, c.shell, c.script, tool, 10*time.Second); log != "term\n" {
+				t.Errorf("the tool logged %q, want SIGTERM", log)
+			}
+		})
 	}
 }

@@ -64,7 +64,7 @@ func (p *process) run(began chan<- error) {
 		return
 	}
 	p.err = awaitEnd(p.cmd, func() {
-		p.stopOtherGroups()
+		p.awaitOtherGroups()
 		out.wait()
 		p.killLeftovers()
 		out.end()
@@ -76,15 +76,10 @@ func (p *process) run(began chan<- error) {
 // sessionCheck is the polling interval for processes that outlive a stopped command.
 const sessionCheck = 50 * time.Millisecond
 
-// stopOtherGroups continues a stop after the command has exited and can forward no more signals. It sends SIGTERM to
-// the other process groups of the session, and returns when they have exited or supervise has killed them.
-func (p *process) stopOtherGroups() {
-	if !p.inGracePeriod() {
-		return
-	}
-	pid := p.cmd.Process.Pid
-	signalOtherGroups(pid, syscall.SIGTERM)
-	for p.inGracePeriod() && otherGroupsRun(pid) {
+// awaitOtherGroups gives the other process groups of a stopped command's session the rest of the grace period. It
+// returns when they have exited or supervise has killed them.
+func (p *process) awaitOtherGroups() {
+	for p.inGracePeriod() && otherGroupsRun(p.cmd.Process.Pid) {
 		time.Sleep(sessionCheck)
 	}
 }
@@ -108,9 +103,10 @@ func (p *process) killLeftovers() {
 	p.over = true
 }
 
-// stop sends s to the command's group, and reports whether the command was still running. Only SIGKILL reaches the
-// whole session: the command may forward SIGTERM, and many programs abort their cleanup at a second one. If the
-// command had exited before the first stop, its exit code is its own decision, and other groups are spared.
+// stop sends SIGTERM or SIGKILL to the command's session, and reports whether the command was still running.
+// If a process of the command's group handles SIGTERM, only that group gets it: the handler may forward it, and many
+// programs abort their cleanup at a second one. If the command had exited before the first stop, its exit code is
+// its own decision, and other groups are spared.
 func (p *process) stop(s syscall.Signal) (running bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,10 +116,13 @@ func (p *process) stop(s syscall.Signal) (running bool) {
 	pid := p.cmd.Process.Pid
 	running = !isZombie(pid)
 	p.stopping = p.stopping || running
-	if p.stopping && s == syscall.SIGKILL {
+	switch {
+	case p.stopping && s == syscall.SIGKILL:
 		p.killed = true
 		signalSession(pid, s)
-	} else {
+	case p.stopping && !groupHandles(pid, s):
+		signalSession(pid, s)
+	default:
 		_ = signalGroup(pid, s) // the group may be empty
 	}
 	return running
@@ -151,8 +150,8 @@ const (
 	maxDeadlineCheck   = 50 * time.Millisecond // the longest that a command runs on a doubtful lease after the host wakes
 )
 
-// supervise waits for the process to end, and reports whether it had to be stopped. Its
-// group gets SIGTERM when ctx ends, and its session gets SIGKILL after grace or at [client.StopDeadline],
+// supervise waits for the process to end, and reports whether it had to be stopped. It
+// gets SIGTERM when ctx ends, and its session gets SIGKILL after grace or at [client.StopDeadline],
 // whichever is first. The guard enforces that deadline too, in case this process is frozen.
 func (p *process) supervise(ctx context.Context, grace time.Duration) (stopped bool) {
 	check := time.NewTimer(firstDeadlineCheck)

@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -16,7 +17,22 @@ import (
 // member is a process of a session.
 type member struct{ pid, group int }
 
-// sessionMembers lists the processes of a session that are outside its leader's group.
+// runs reports whether the process has not exited.
+func (m member) runs() bool {
+	state, _ := processState(m.pid)
+	return state != "" && state != "Z"
+}
+
+// handles reports whether the process has a handler for s, which must be below 32; see SigCgt in proc_pid_status(5).
+func (m member) handles(s syscall.Signal) bool {
+	status, _ := os.ReadFile("/proc/" + strconv.Itoa(m.pid) + "/status") // it may have exited already
+	_, rest, _ := strings.Cut(string(status), "\nSigCgt:\t")
+	mask, _, _ := strings.Cut(rest, "\n")
+	caught, err := strconv.ParseUint(mask[max(len(mask)-8, 0):], 16, 32) // the mask's width depends on the architecture
+	return err == nil && caught&(1<<(s-1)) != 0
+}
+
+// sessionMembers lists the processes of a session.
 func sessionMembers(session int) (members []member) {
 	dir, err := os.Open("/proc")
 	if err != nil {
@@ -32,11 +48,23 @@ func sessionMembers(session int) (members []member) {
 		if id, err := unix.Getsid(pid); err != nil || id != session {
 			continue
 		}
-		if group, err := unix.Getpgid(pid); err == nil && group != session && group > 1 {
+		if group, err := unix.Getpgid(pid); err == nil && group > 1 {
 			members = append(members, member{pid, group})
 		}
 	}
 	return members
+}
+
+// otherMembers lists the processes of a session that are outside its leader's group.
+func otherMembers(leader int) []member {
+	return slices.DeleteFunc(sessionMembers(leader), func(m member) bool { return m.group == leader })
+}
+
+// groupHandles reports whether a running process of the leader's group has a handler for s.
+func groupHandles(leader int, s syscall.Signal) bool {
+	return slices.ContainsFunc(sessionMembers(leader), func(m member) bool {
+		return m.group == leader && m.handles(s) && m.runs()
+	})
 }
 
 // signalSession sends s to the processes of the session that leader leads.
@@ -61,7 +89,7 @@ func signalSession(leader int, s syscall.Signal) {
 // processes that a signal handler starts.
 func signalOtherGroups(leader int, s syscall.Signal) {
 	var signalled []int
-	for _, m := range sessionMembers(leader) {
+	for _, m := range otherMembers(leader) {
 		if !slices.Contains(signalled, m.group) {
 			signalled = append(signalled, m.group)
 			_ = signalGroup(m.group, s) // it may have exited already
@@ -71,10 +99,7 @@ func signalOtherGroups(leader int, s syscall.Signal) {
 
 // otherGroupsRun reports whether a process of the session that is outside the leader's group has not exited.
 func otherGroupsRun(leader int) bool {
-	return slices.ContainsFunc(sessionMembers(leader), func(m member) bool {
-		state, _ := processState(m.pid)
-		return state != "" && state != "Z"
-	})
+	return slices.ContainsFunc(otherMembers(leader), member.runs)
 }
 
 // signalUntilNoneIsNew repeats the scan until it finds no new process that may be signalled. The signal must prevent
@@ -83,7 +108,7 @@ func signalUntilNoneIsNew(session int, s syscall.Signal) {
 	seen := map[member]bool{}
 	for again := true; again; {
 		again = false
-		for _, m := range slices.Backward(sessionMembers(session)) { // children usually have the higher IDs
+		for _, m := range slices.Backward(otherMembers(session)) { // children usually have the higher IDs
 			if seen[m] {
 				continue
 			}

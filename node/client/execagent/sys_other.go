@@ -23,10 +23,10 @@ func signalSession(leader int, s syscall.Signal) {
 	_ = signalGroup(leader, s) // it may have exited already
 }
 
-// signalOtherGroups does nothing, because this platform cannot find them.
-func signalOtherGroups(int, syscall.Signal) {}
+// groupHandles returns false. The result makes no difference, because signalSession reaches only the leader's group.
+func groupHandles(int, syscall.Signal) bool { return false }
 
-// otherGroupsRun returns false, because this platform cannot find them.
+// otherGroupsRun returns false, because this platform cannot find the other groups.
 func otherGroupsRun(int) bool { return false }
 
 // ReapOrphans does nothing. It is needed only for PID 1 on Linux.

@@ -18,7 +18,7 @@ func procAttr() *syscall.SysProcAttr        { panic(errWindows) }
 func sessionAttr() *syscall.SysProcAttr     { panic(errWindows) }
 func signalGroup(int, syscall.Signal) error { panic(errWindows) }
 func signalSession(int, syscall.Signal)     { panic(errWindows) }
-func signalOtherGroups(int, syscall.Signal) { panic(errWindows) }
+func groupHandles(int, syscall.Signal) bool { panic(errWindows) }
 func otherGroupsRun(int) bool               { panic(errWindows) }
 func awaitEnd(*exec.Cmd, func()) error      { panic(errWindows) }
 func isZombie(int) bool                     { panic(errWindows) }
