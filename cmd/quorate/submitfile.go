@@ -253,7 +253,7 @@ func (b *batcher) waitForAll(ctx context.Context) (incomplete int, err error) {
 			continue
 		}
 		done := explainTaskWait(ctx, b.cl, g.id)
-		t, err := b.cl.Wait(ctx, g.id)
+		t, err := ahead.read(ctx, g.id)
 		done()
 		if err != nil {
 			return incomplete, err
