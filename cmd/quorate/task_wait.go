@@ -164,6 +164,9 @@ func (c *taskWaitCmd) Run(ctx context.Context, k *kong.Context, con console, cl 
 	}
 	incomplete := 0
 	ahead := readAhead{client: cl, ids: ids}
+	if len(c.IDs) == 0 { // named tasks ignore a filter from the environment
+		ahead.scope = c.filter(time.Now())
+	}
 	for i, id := range ids {
 		if ahead.skip(id) {
 			continue

@@ -10,7 +10,9 @@ import (
 
 // Limits of reading ahead.
 const (
+	minTasksToList     = 256             // remaining tasks; fewer are read quickly, and a list may be slow
 	minReadAhead       = 16              // tasks that make a list cheaper than single reads
+	maxListedPerWanted = 4               // a page with a lower share of awaited tasks ends the lists of its window
 	maxReadAhead       = 2000            // tasks in one window
 	maxReadAheadPages  = 8               // bounds the cost of unrelated tasks
 	readAheadWait      = time.Second     // for a window's last task; also the longest delay of a line of output
@@ -28,7 +30,9 @@ const (
 type readAhead struct {
 	client *client.Client
 	ids    []string
+	scope  api.TaskFilter // the filter that selected ids, if any
 
+	wanted    map[string]bool // ids as a set; nil before the first list
 	completed map[string]bool // from the latest list; nil before the first
 	hits      int             // tasks taken from completed
 	discarded int             // unused tasks of the latest list, if it was discarded
@@ -72,15 +76,19 @@ func (r *readAhead) after(ctx context.Context, i int, t *api.Task) {
 	r.hits = 0
 	r.discarded = 0
 	r.completed = map[string]bool{}
-	if r.list(ctx, t, r.ids[i+1:min(i+1+maxReadAhead, len(r.ids))]) != nil {
+	window := r.ids[i+1 : min(i+1+maxReadAhead, len(r.ids))]
+	switch sparse, err := r.list(ctx, t, window); {
+	case err != nil:
 		r.nextList = len(r.ids) // such as a token that may not list; single reads report any error that matters
+	case sparse:
+		r.nextList = max(r.nextList, i+len(window))
 	}
 }
 
 // listIsDue decides whether to list the tasks after ids[i], and updates the backoff.
 func (r *readAhead) listIsDue(i int) bool {
 	remaining := r.ids[i+1:]
-	if i < r.nextList || len(remaining) < minReadAhead || r.completed[remaining[0]] {
+	if i < r.nextList || len(remaining) < minTasksToList || r.completed[remaining[0]] {
 		return false
 	}
 	if r.completed == nil || r.hits >= max(minReadAhead, r.discarded) {
@@ -92,8 +100,9 @@ func (r *readAhead) listIsDue(i int) bool {
 	return true
 }
 
-// list adds the completed tasks that were created from first to the end of the window.
-func (r *readAhead) list(ctx context.Context, first *api.Task, window []string) error {
+// list adds the completed tasks that were created from first to the end of the window. It stops early, and reports
+// the window as sparse, if a page has mostly unrelated tasks: they may be large, and the node must read them.
+func (r *readAhead) list(ctx context.Context, first *api.Task, window []string) (sparse bool, _ error) {
 	deadline, ok := ctx.Deadline()
 	timeoutIsNear := ok && time.Until(deadline) < minTimeToWaitAhead
 	var wait time.Duration
@@ -102,9 +111,11 @@ func (r *readAhead) list(ctx context.Context, first *api.Task, window []string) 
 	}
 	last, err := r.client.Task(ctx, window[len(window)-1], wait)
 	if err != nil || last.CreatedAt.Before(first.CreatedAt) {
-		return err
+		return false, err
 	}
-	f := api.TaskFilter{FleetID: first.FleetID, States: []string{"completed"}, Newest: true, Limit: api.MaxPage,
+	limit := min(len(window)+2, api.MaxPage) // room for first and one more, because a full page has a cursor
+	f := api.TaskFilter{FleetID: first.FleetID, States: []string{"completed"}, Newest: true, Limit: limit,
+		SessionID: r.scope.SessionID, ParentTaskID: r.scope.ParentTaskID, NoParent: r.scope.NoParent, Customer: r.scope.Customer,
 		Since: first.CreatedAt, Until: last.CreatedAt.Add(time.Millisecond)}
 	if first.Action == last.Action && first.Target == last.Target {
 		f.Action = first.Action
@@ -113,15 +124,33 @@ func (r *readAhead) list(ctx context.Context, first *api.Task, window []string) 
 	for range maxReadAheadPages {
 		page, err := r.client.Tasks(ctx, f)
 		if err != nil {
-			return err
+			return false, err
 		}
-		for i := range page.Tasks {
-			r.completed[page.Tasks[i].TaskID] = page.Tasks[i].State == "completed"
-		}
+		wanted := r.add(page.Tasks)
 		if page.NextCursor == "" {
 			break
 		}
+		if len(page.Tasks) > maxListedPerWanted*wanted {
+			return true, nil
+		}
 		f.Cursor = page.NextCursor
 	}
-	return nil
+	return false, nil
+}
+
+// add records the awaited tasks of a page, and returns their number.
+func (r *readAhead) add(tasks []api.Task) (wanted int) {
+	if r.wanted == nil {
+		r.wanted = make(map[string]bool, len(r.ids))
+		for _, id := range r.ids {
+			r.wanted[id] = true
+		}
+	}
+	for i := range tasks {
+		if t := &tasks[i]; r.wanted[t.TaskID] {
+			r.completed[t.TaskID] = t.State == "completed"
+			wanted++
+		}
+	}
+	return wanted
 }

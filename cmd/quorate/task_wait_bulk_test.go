@@ -19,6 +19,8 @@ import (
 type finishedTasks struct {
 	count, failed int
 	pageSize      int // 0 refuses lists
+	others        int // tasks of other sessions that were created after each task
+	listedOthers  atomic.Int64
 	reads, lists  atomic.Int64
 }
 
@@ -45,15 +47,22 @@ func (f *finishedTasks) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	since, _ := time.Parse(time.RFC3339Nano, r.FormValue("since"))
-	until, _ := time.Parse(time.RFC3339Nano, r.FormValue("until"))
-	end := int(until.UnixMilli())
+	end := f.count
+	if until, err := time.Parse(time.RFC3339Nano, r.FormValue("until")); err == nil {
+		end = int(until.UnixMilli())
+	}
+	limit, _ := strconv.Atoi(r.FormValue("limit"))
 	if cursor := r.FormValue("cursor"); cursor != "" {
 		end, _ = strconv.Atoi(cursor)
 	}
 	var page api.TaskPage
-	for i := end - 1; i >= int(since.UnixMilli()); i-- {
+	for i := end - 1; i >= int(max(since.UnixMilli(), 0)); i-- {
 		page.Tasks = append(page.Tasks, f.task(i))
-		if len(page.Tasks) == f.pageSize {
+		for j := 0; j < f.others && r.FormValue("session_id") == ""; j++ {
+			page.Tasks = append(page.Tasks, f.task(f.count+i*f.others+j))
+			f.listedOthers.Add(1)
+		}
+		if len(page.Tasks) >= min(limit, f.pageSize) {
 			page.NextCursor = strconv.Itoa(i)
 			break
 		}
@@ -67,11 +76,11 @@ func TestWaitReadsAhead(t *testing.T) {
 		reversed           bool
 		maxReads, maxLists int64
 	}{
-		"two windows":   {&finishedTasks{count: maxReadAhead + 100, failed: 7, pageSize: api.MaxPage}, false, 5, 4},
-		"few tasks":     {&finishedTasks{count: minReadAhead, failed: 7, pageSize: api.MaxPage}, false, minReadAhead, 0},
-		"list refused":  {&finishedTasks{count: 100, failed: 7}, false, 101, 1},
-		"useless lists": {&finishedTasks{count: 200, failed: 7, pageSize: 1}, false, 200, 5 * maxReadAheadPages},
-		"newest first":  {&finishedTasks{count: 200, failed: 7, pageSize: api.MaxPage}, true, 205, 0},
+		"two windows":   {&finishedTasks{count: maxReadAhead + 300, failed: 7, pageSize: api.MaxPage}, false, 5, 4},
+		"few tasks":     {&finishedTasks{count: 250, failed: 7, pageSize: api.MaxPage}, false, 250, 0},
+		"list refused":  {&finishedTasks{count: 400, failed: 7}, false, 401, 1},
+		"useless lists": {&finishedTasks{count: 450, failed: 7, pageSize: 1}, false, 450, 5 * maxReadAheadPages},
+		"newest first":  {&finishedTasks{count: 450, failed: 7, pageSize: api.MaxPage}, true, 455, 0},
 	} {
 		server := httptest.NewServer(c.node)
 		t.Cleanup(server.Close)
@@ -96,9 +105,39 @@ func TestWaitReadsAhead(t *testing.T) {
 	}
 }
 
+// Listing another user's large tasks can cost much more than the single reads that it saves.
+func TestWaitListsFewUnrelatedTasks(t *testing.T) {
+	for name, c := range map[string]struct {
+		count               int
+		session             bool
+		maxReads, maxOthers int64
+	}{
+		"few tasks": {count: 20, maxReads: 20},
+		"session":   {count: 600, session: true, maxReads: 2},
+		"IDs":       {count: 600, maxReads: 600, maxOthers: 600},
+	} {
+		node := &finishedTasks{count: c.count, failed: -1, pageSize: api.MaxPage, others: 25}
+		server := httptest.NewServer(node)
+		t.Cleanup(server.Close)
+		args := []string{"task", "wait", "--api", server.URL}
+		if c.session {
+			args = append(args, "--session", "mine")
+		} else {
+			for i := range node.count {
+				args = append(args, node.task(i).TaskID)
+			}
+		}
+		var out, errs strings.Builder
+		exit := run(args, strings.NewReader(""), &out, &errs)
+		if reads, others := node.reads.Load(), node.listedOthers.Load(); exit != 0 || reads > c.maxReads || others > c.maxOthers {
+			t.Errorf("%s: exit %d, %d reads, %d unrelated tasks, %q; want 0, and at most %d and %d", name, exit, reads, others, &errs, c.maxReads, c.maxOthers)
+		}
+	}
+}
+
 // A listing omits output_patch.
 func TestWaitWithJSONReadsWholeTasks(t *testing.T) {
-	node := &finishedTasks{count: 2 * minReadAhead, failed: -1, pageSize: api.MaxPage}
+	node := &finishedTasks{count: 300, failed: -1, pageSize: api.MaxPage}
 	server := httptest.NewServer(node)
 	defer server.Close()
 	t.Setenv("QUORATE_API", server.URL)
