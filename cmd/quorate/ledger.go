@@ -458,16 +458,14 @@ func printRetentions(con console, p *api.RetentionPage) error {
 	var rows [][]string
 	for _, r := range p.Retentions {
 		rows = append(rows, []string{r.FleetID, formatRetention(r.TasksMillis), formatRetention(r.KeysMillis), deadLetters(r.DeadLettersKeptMillis),
-			extension(r.EffectiveExtensionMillis), dash(r.By), utcTime(*r.SetAt)})
+			dash(r.By), utcTime(*r.SetAt), extension(r.EffectiveExtensionMillis)})
 	}
 	rows = append(rows, []string{"(default)", formatRetention(p.DefaultMillis), formatRetention(p.DefaultMillis), deadLetters(p.DefaultDeadLettersMillis),
-		extension(p.DefaultExtensionMillis), "-", "-"})
+		"-", "-", extension(p.DefaultExtensionMillis)})
 	if p.EffectKeysMillis > 0 {
 		rows = append(rows, []string{"(effects)", "-", formatRetention(p.EffectKeysMillis), "-", "-", "-", "-"})
 	}
-	table(con.out, "FLEET TASKS KEYS DEAD-LETTERS EXTENSION BY SET", rows)
-	say(con.err, "an active session or dependent keeps a task for up to EXTENSION longer, and an unfinished session keeps one that it may roll back until it ends\n")
-	say(con.err, "quorate ledger erase removes a task's data at once\n")
+	table(con.out, "FLEET TASKS KEYS DEAD-LETTERS BY SET EXTENSION", rows)
 	if len(p.Records) == 0 {
 		return nil
 	}
