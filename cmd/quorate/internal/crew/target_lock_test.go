@@ -174,7 +174,7 @@ func TestTwoCrewsShareATargetAndAnInterruptUnlocksIt(t *testing.T) {
 	id := other.add("touch file")
 	other.run()
 	other.expectItem(id, backlog.Merged, "")
-	f.expect("git switch night 2>&1 | grep -c 'quorate crew unlock'", "1")
+	f.expect("git switch night 2>&1 | grep -c quorate-crew-unlock", "1")
 	stop()
 	f.expect("git switch -q night", "")
 }

@@ -5,7 +5,8 @@ package repo
 //
 //   - The worktree exists only during turns, so the owner can repair the target of an idle or paused run.
 //   - Its runner holds a file lock beside it. Without that lock, it is left from a crash, and anyone may delete it.
-//   - Git's refusal prints its path, so its name is the remedy.
+//   - Git's refusal prints its path, so its name is the remedy. The name has no spaces, because scripts split the
+//     output of git worktree list at them.
 //   - Each runner has its own, and a merge queue ignores them all.
 
 import (
@@ -22,7 +23,7 @@ import (
 )
 
 const (
-	lockTreeName = "locked by a crew - after a crash run quorate crew unlock"
+	lockTreeName = "locked-by-a-crew--after-a-crash-run-quorate-crew-unlock"
 	lockFileName = "target.lock"
 )
 

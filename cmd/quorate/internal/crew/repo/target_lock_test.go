@@ -18,6 +18,7 @@ func TestLockedTargetRefusesOrdinaryCommands(t *testing.T) {
 	must(t, lock.Acquire(t.Context()))
 	must(t, lock.Release(t.Context()))
 	must(t, r.CheckTarget(t.Context(), "night"))
+	sh(t, r.Root, `for dir in $(git worktree list | awk '{print $1}'); do test -d "$dir" || exit 1; done`)
 	for _, line := range []string{"git switch night", "git branch -f night", "git branch -D night", "git fetch . fix:refs/heads/night",
 		"git push . fix:refs/heads/night", "git -C '" + lock.dir + "' merge fix", "git -C '" + lock.dir + "' commit -m empty"} {
 		sh(t, tree.Dir, "git worktree prune; ! "+line+" && test $(git rev-parse refs/heads/night) = $(git rev-parse main)")
@@ -46,7 +47,7 @@ func TestAbandonedLockIsDeleted(t *testing.T) {
 		must(t, lock.Acquire(t.Context()))
 		must(t, lock.file.Close()) // as when the process ends
 		must(t, damage(lock.dir))
-		sh(t, linked, "git switch night 2>&1 | grep 'run quorate crew unlock'")
+		sh(t, linked, "git switch night 2>&1 | grep run-quorate-crew-unlock")
 		if unlocked, active, err := r.UnlockTargets(t.Context()); !slices.Equal(unlocked, []string{"night"}) || len(active) > 0 || err != nil {
 			t.Errorf("%s: unlocked %q, active %q, %v; want night unlocked", name, unlocked, active, err)
 		}
