@@ -88,6 +88,14 @@ type (
 	SiteBatch = crossing.Batch
 	// SiteEnd is one of the two clusters of a [SiteLoad].
 	SiteEnd = crossing.End
+	// SiteDirection is the way that a [SiteBatch] crosses the link.
+	SiteDirection = crossing.Direction
+)
+
+// The directions of a [SiteBatch].
+const (
+	SiteDown = crossing.Down // from the hub to the site
+	SiteUp   = crossing.Up
 )
 
 // NewSiteLoad returns an empty workload for a link that takes count:* and dose:*, and sends store:* and pay:* to the

@@ -68,6 +68,7 @@ type Load struct {
 type job struct {
 	Batch
 	key, id   string
+	spec      api.TaskSpec
 	effect    bool
 	cancelled bool
 	runs      []run
@@ -109,15 +110,28 @@ type input struct {
 
 // Submit submits a batch, and returns its keys. It repeats the request until it is acknowledged or ctx ends.
 func (l *Load) Submit(ctx context.Context, b Batch) (keys []string, _ error) {
-	origin, _ := l.ends(b.Direction)
 	var specs []api.TaskSpec
 	for i := range b.Ordinary + b.Effects {
 		spec := l.add(b, i >= b.Ordinary)
-		spec.FleetID = origin.Fleet
 		specs = append(specs, spec)
 		keys = append(keys, spec.IdempotencyKey)
 	}
-	return keys, Retry(ctx, func() error {
+	return keys, l.submit(ctx, b.Direction, specs)
+}
+
+// Resubmit submits the tasks of a direction again, because a restore of their origin has lost them.
+func (l *Load) Resubmit(ctx context.Context, d Direction) error {
+	l.Forget(d)
+	var specs []api.TaskSpec
+	for _, j := range l.unfinished(d) {
+		specs = append(specs, j.spec)
+	}
+	return l.submit(ctx, d, specs)
+}
+
+func (l *Load) submit(ctx context.Context, d Direction, specs []api.TaskSpec) error {
+	origin, _ := l.ends(d)
+	return Retry(ctx, func() error {
 		verdicts, err := origin.Client.SubmitBatch(ctx, specs)
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -126,7 +140,7 @@ func (l *Load) Submit(ctx context.Context, b Batch) (keys []string, _ error) {
 				err = v.Error
 				continue
 			}
-			l.jobs[keys[i]].id = v.TaskID
+			l.jobs[specs[i].IdempotencyKey].id = v.TaskID
 		}
 		return err
 	})
@@ -137,8 +151,8 @@ func (l *Load) add(b Batch, effect bool) api.TaskSpec {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	key := fmt.Sprintf("%s.%d", l.name, len(l.jobs))
-	l.jobs[key] = &job{Batch: b, key: key, effect: effect}
-	spec := api.TaskSpec{Target: l.name, IdempotencyKey: key, LeaseSeconds: b.Lease.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: new(retries)}}
+	origin, _ := l.ends(b.Direction)
+	spec := api.TaskSpec{FleetID: origin.Fleet, Target: l.name, IdempotencyKey: key, LeaseSeconds: b.Lease.Seconds(), RetryPolicy: &api.RetryPolicy{MaxRetries: new(retries)}}
 	spec.Input, _ = json.Marshal(input{Key: key, Padding: RandomText(b.InputBytes)}) // cannot fail
 	ordinaryAction, effectAction := b.Direction.actions()
 	spec.Action = ordinaryAction
@@ -154,6 +168,7 @@ func (l *Load) add(b Batch, effect bool) api.TaskSpec {
 	if b.Deadline > 0 {
 		spec.Deadline = new(time.Now().Add(b.Deadline))
 	}
+	l.jobs[key] = &job{Batch: b, key: key, spec: spec, effect: effect}
 	return spec
 }
 

@@ -5,6 +5,10 @@
 // whichever leases and responses are lost. Except for held-format, it starts once the cluster has the newest ledger
 // format. A restore starts it again in a new fleet, unless it had ended before the backup. A wrong clock abandons the
 // scripts that compare times. The scripts that call the proxy run only in a secure cluster, such as the site simulation's.
+//
+// A script that is about restores has a sequel, which runs at the end of the simulation if a restore has kept the
+// script's work. The lease simulation, in which every seed has a restore, runs only those scripts.
+//
 // To limit its CPU time, a seed omits a fifth of the scripts. Any two consecutive seeds run all of them.
 //
 // # Rules
@@ -44,6 +48,7 @@
 //   - retention: A finished task is deleted, but not early. The keys of effects, dead letters and open trees stay.
 //     Without an extension, an open session keeps no task.
 //   - retention-relatives: An open session or dependent keeps a task for at most the extension. A partial session shows a gap.
+//   - retention-quota: An open session keeps no task in a fleet that has used two thirds of its quota.
 //   - customer-tree, customer-session: Every task that a customer's task causes in its fleet has that customer.
 //   - customer-keys, customer-keyed: No key or filter reaches another customer's task or state.
 //   - customer-override: An override changes only its own amounts, for one customer, and outlasts a change of the budget.
@@ -65,9 +70,13 @@
 //   - schedule-missed, schedule-overlap: Each time has one recorded outcome, and none fires beside an open task.
 //   - schedule-catch-up: A time that is caught up waits for a late task, and is not skipped as an overlap.
 //   - schedule-backfill: A past time that is triggered has one task, with the schedule's customer.
+//   - schedule-restored: A time that a restore has skipped is listed until it is triggered or dismissed.
+//   - verification-end: Ending the verification period releases new effects, but none that a restored task is or causes.
 //   - link-payload, link-retry, link-cancel: A task has one copy, and both end alike.
+//   - link-oversized: An input or a result above its destination's limit fails the task.
 //   - link-retention: A cancelled task is deleted, but its copy is cancelled first.
-//   - link-reused-key: A key that its origin has forgotten runs again, and each copy has its original's customer.
+//   - link-reused-key: A key that its origin has forgotten runs again, also with the same request. Each copy has its
+//     original's customer.
 //   - link-pause: The hub's pause holds at the site.
 //   - link-effect: An uploaded effect needs the hub's approval. If it is unknown, both clusters wait for a person.
 //   - link-tokens: A link file works until its site is replaced or removed.

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,8 @@ import (
 type Site struct {
 	Name   string
 	Client *client.Client
+	// MaxPayloadBytes is the site's limit. It must exceed 100 KiB, and be below the hub's.
+	MaxPayloadBytes int
 }
 
 // route is one direction of the link.
@@ -87,6 +90,27 @@ func (s *scenario) linkPayload() {
 	s.awaitCopy(r, "completed")
 }
 
+// linkOversized sends the site an input or a result that exceeds its limit. The task fails, and names the size.
+func (s *scenario) linkOversized() {
+	r := s.routes()[s.rng.IntN(2)]
+	limit := s.load.cfg.Site.MaxPayloadBytes
+	payload := jsonOf(strings.Repeat("x", limit))
+	s.serveAs(r.receiver.Client, r.agent, func(*attempt) any { return payload })
+	field, copies := "result", 1
+	if r.origin.Client == s.admin {
+		field, copies = "input", 0
+	}
+	id := s.send(r, "oversized", func(t *api.TaskSpec) {
+		if field == "input" {
+			t.Input = payload
+		}
+	})
+	failure := s.awaitAt(r.origin.Client, id, "failed").LastError
+	reason := fmt.Sprintf("%s is %d bytes; the limit is %d", field, len(payload), limit)
+	s.expect(fmt.Sprintf("the error %q has %q", failure, reason), strings.Contains(failure, reason), true)
+	s.expect("the copies", len(s.copies(r, r.action)), copies)
+}
+
 // linkRetry fails a copy, and retries it in either cluster.
 func (s *scenario) linkRetry() {
 	for _, r := range s.routes() {
@@ -138,18 +162,18 @@ func (s *scenario) linkRetention() {
 	s.eventually("the original is deleted", func() any { return codeOf(errOf(s.admin.Task(s.ctx, id, 0))) }, "task_not_found")
 }
 
-// linkReusedKey purges a customer's task at its origin, and submits its key again for another customer. The new task must run,
-// although the receiver still has the earlier copy.
+// linkReusedKey purges a customer's task at its origin, and submits its key again: with the same request, and then for
+// another customer. Each new task must run, although the receiver still has the earlier copy.
 func (s *scenario) linkReusedKey() {
 	r := s.routes()[s.rng.IntN(2)]
 	s.serveAs(r.receiver.Client, r.agent, func(a *attempt) any { return a.Customer })
-	for _, customer := range []string{"ann", "bob"} {
+	for i, customer := range []string{"ann", "ann", "bob"} {
 		id := s.send(r, "reused", forCustomer(customer), func(t *api.TaskSpec) { t.Input = jsonOf(customer) })
 		s.expect("the copy's customer", s.awaitAt(r.origin.Client, id, "completed").Result, jsonOf(customer))
+		s.expect("the copies", len(s.copies(r, r.action)), i+1)
 		original := api.TaskFilter{FleetID: r.origin.Fleet, Action: r.action, Target: s.fleet, Customer: &customer}
 		must(r.origin.Client.Bulk(s.ctx, original, api.BulkRequest{Verb: api.BulkPurge, Reason: "clean-up"}, nil))
 	}
-	s.expect("the copies", len(s.copies(r, r.action)), 2)
 }
 
 // linkPause pauses a capability at the hub after the site has taken its task.

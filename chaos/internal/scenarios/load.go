@@ -40,6 +40,7 @@ const (
 	tokens
 	link
 	oldFormat // it starts before the cluster has the newest ledger format
+	restore   // it checks nothing without one; see scenario.sequel
 )
 
 var scripts = []script{
@@ -77,6 +78,7 @@ var scripts = []script{
 	{"erasure", (*scenario).erasure, nothing},
 	{"retention", (*scenario).retention, nothing},
 	{"retention-relatives", (*scenario).retentionRelatives, nothing},
+	{"retention-quota", (*scenario).retentionQuota, nothing},
 	{"customer-tree", (*scenario).customerTree, nothing},
 	{"customer-keys", (*scenario).customerKeys, nothing},
 	{"customer-keyed", (*scenario).customerKeyed, nothing},
@@ -102,6 +104,8 @@ var scripts = []script{
 	{"schedule-overlap", (*scenario).scheduleOverlap, rightClocks},
 	{"schedule-catch-up", (*scenario).scheduleCatchUp, rightClocks},
 	{"schedule-backfill", (*scenario).scheduleBackfill, nothing},
+	{"schedule-restored", (*scenario).scheduleRestored, restore},
+	{"verification-end", (*scenario).verificationEnd, restore},
 	{"link-payload", (*scenario).linkPayload, link},
 	{"link-retry", (*scenario).linkRetry, link},
 	{"link-cancel", (*scenario).linkCancel, link},
@@ -111,6 +115,7 @@ var scripts = []script{
 	{"link-effect", (*scenario).linkEffect, link},
 	{"link-tokens", (*scenario).linkTokens, link},
 	{"link-scope", (*scenario).linkScope, link},
+	{"link-oversized", (*scenario).linkOversized, link},
 }
 
 // Config configures a [Load].
@@ -125,6 +130,8 @@ type Config struct {
 	FormatHeld func() bool
 	// Site makes the cluster a hub. The load then runs only the scripts that need a link, tokens or right clocks.
 	Site *Site
+	// OnlyRestores selects the scripts that need a restore.
+	OnlyRestores bool
 	// Spread is the period in which the scripts start.
 	Spread time.Duration
 	// Report records the violation of a rule. It is called concurrently.
@@ -166,8 +173,11 @@ func Start(ctx context.Context, cfg Config) *Load {
 }
 
 func (c *Config) supports(r requirement) bool {
+	if c.OnlyRestores {
+		return r == restore
+	}
 	switch r {
-	case nothing, oldFormat:
+	case nothing, oldFormat, restore:
 		return c.Site == nil
 	case tokens:
 		return c.Secure
@@ -181,22 +191,32 @@ func (l *Load) start(ctx context.Context, script script) {
 	l.started++
 	s := &scenario{script: script, load: l, admin: l.admin, fleet: fmt.Sprintf("%s.%d", script.name, l.started),
 		rng: rand.New(rand.NewPCG(l.rng.Uint64(), 0)), values: map[string][]string{}, paid: map[string][]string{}}
-	s.ctx, s.stop = context.WithCancel(ctx)
 	l.current = append(l.current, s)
 	delay := time.Duration(l.rng.Int64N(int64(l.cfg.Spread)))
 	if script.needs == rightClocks || script.needs == oldFormat || strings.HasPrefix(script.name, "retention") { // they need an early start
 		delay /= 8
 	}
-	l.running.Go(func() {
-		defer s.workers.Wait()
-		defer s.stop()
-		defer s.recoverAbort()
+	if script.needs == restore { // it must precede the backup
+		delay = 0
+	}
+	l.run(ctx, s, func() {
 		s.sleep(delay)
 		if script.needs != oldFormat {
 			s.awaitNewestFormat() // earlier formats keep their older rules
 		}
 		script.run(s)
 		s.endedAt = time.Now()
+	})
+}
+
+// run starts a script or its sequel. The scenario's workers end with it.
+func (l *Load) run(ctx context.Context, s *scenario, part func()) {
+	s.ctx, s.stop = context.WithCancel(ctx)
+	l.running.Go(func() {
+		defer s.workers.Wait()
+		defer s.stop()
+		defer s.recoverAbort()
+		part()
 	})
 }
 
@@ -227,12 +247,14 @@ func (l *Load) SettingWrongClock() {
 // Restoring stops the scripts before a restore. Call the function that it returns once the new cluster runs, which must
 // have everything that was acknowledged before completeUntil. It starts the scripts that had not ended by then again.
 func (l *Load) Restoring(completeUntil time.Time) (resume func(context.Context)) {
+	latest := &loss{at: time.Now(), afterWrongClock: l.clocksWrong.Load()}
 	l.interrupt()
 	return func(ctx context.Context) {
 		before := l.current
 		l.current = nil
 		for _, s := range before {
 			if !s.endedAt.IsZero() && s.endedAt.Before(completeUntil) {
+				s.loss = latest
 				l.current = append(l.current, s)
 			} else {
 				l.start(ctx, s.script)
@@ -248,8 +270,8 @@ func (l *Load) interrupt() {
 	l.running.Wait()
 }
 
-// Finish waits for the scripts, and checks that their outcomes have not changed since. Call it after the last fault.
-func (l *Load) Finish(ctx context.Context) {
+// wait waits for the scripts or sequels that run, and reports those that take too long.
+func (l *Load) wait() {
 	timeout := time.AfterFunc(finishTimeout, func() {
 		for _, s := range l.current {
 			s.failUnlessStopped("still waits for %s", s.awaited.Load())
@@ -257,6 +279,18 @@ func (l *Load) Finish(ctx context.Context) {
 	})
 	l.running.Wait()
 	timeout.Stop()
+}
+
+// Finish waits for the scripts, runs their sequels, and checks that their outcomes have not changed since. Call it after
+// the last fault, and after the other workloads have ended, because it may end a restored cluster's verification period.
+func (l *Load) Finish(ctx context.Context) {
+	l.wait()
+	for _, s := range l.current {
+		if s.sequel != nil && s.loss != nil {
+			l.run(ctx, s, s.sequel)
+		}
+	}
+	l.wait()
 	for _, s := range l.current {
 		if !s.endedAt.IsZero() {
 			s.checkKept(ctx)
@@ -267,7 +301,7 @@ func (l *Load) Finish(ctx context.Context) {
 	}
 }
 
-// removeSchedules deletes the schedules of abandoned scripts, so that the cluster can come to rest.
+// removeSchedules deletes the schedules that scripts have left, so that the cluster can come to rest.
 func (l *Load) removeSchedules(ctx context.Context) error {
 	page, err := l.admin.Schedules(ctx, api.ScheduleFilter{})
 	for _, s := range page.Schedules {

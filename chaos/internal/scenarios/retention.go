@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -89,6 +90,31 @@ func (s *scenario) retentionRelatives() {
 	s.expect("gaps in the partial and the open session", []bool{s.task(failed).SessionGap, s.task(open).SessionGap}, "[true false]")
 	s.expect("the kept task's key", s.submit("member", inSession("open")), member)
 	for _, id := range []string{dependent, open, openInShort} {
+		s.cancel(id)
+	}
+}
+
+// retentionQuota lets an open session keep a task only in a fleet that has used less than two thirds of its quota.
+func (s *scenario) retentionQuota() {
+	const inputBytes = 8000
+	var open, members []string
+	for _, quota := range []int64{2 * inputBytes, inputBytes * 7 / 5} {
+		fleet := fmt.Sprint(s.fleet, ".", quota)
+		inSession := func(t *api.TaskSpec) {
+			t.FleetID = fleet
+			t.SessionID = "open"
+		}
+		must(s.admin.SetRetention(s.ctx, api.Retention{FleetID: fleet, TasksMillis: time.Minute.Milliseconds(), KeysMillis: time.Minute.Milliseconds()}))
+		open = append(open, s.submit("open", unserved, inSession, func(t *api.TaskSpec) { t.Input = jsonOf(s.randomText(inputBytes)) }))
+		member := s.submit("member", unserved, inSession)
+		members = append(members, member)
+		s.cancel(member)
+		must(s.admin.PutFleet(s.ctx, api.Fleet{FleetID: fleet, Quota: api.FleetQuota{MaxStoredBytes: quota}}))
+	}
+	s.eventually("the task is deleted where space is short", func() any { return s.isDeleted(members[1]) }, true)
+	s.expect("the task is deleted where space is ample", s.isDeleted(members[0]), false)
+	s.expect("gaps where space is ample and short", []bool{s.task(open[0]).SessionGap, s.task(open[1]).SessionGap}, "[false true]")
+	for _, id := range open {
 		s.cancel(id)
 	}
 }

@@ -44,11 +44,19 @@ type scenario struct {
 	awaited atomic.Value // a string that describes the latest wait
 	endedAt time.Time    // zero unless the script has reached its end
 	kept    []keptRead
+	sequel  func() // runs at the end of the simulation, if a restore has kept the script's work
+	loss    *loss  // the latest such restore
 
 	mu     sync.Mutex          // guards the fields below
 	values map[string][]string // by TARGET/STEP: the distinct values that handlers have received
 	paid   map[string][]string // by input: the tasks that have performed an effect
 	ran    []string            // the labels that handlers have noted, each once, in order
+}
+
+// loss describes a restore.
+type loss struct {
+	at              time.Time // the old cluster was down by then
+	afterWrongClock bool
 }
 
 // keptRead is a read whose result must never change.

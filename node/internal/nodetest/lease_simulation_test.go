@@ -17,9 +17,9 @@ import (
 )
 
 // A broken promise needs a fault at the right node while the cluster is otherwise well enough to make promises.
-// Overlapping faults at random nodes rarely give that. The lease simulation runs only the payments and the model, on one
-// shard. It injects these faults once each, in random order, at the leader or a follower. To save time, odd seeds omit the
-// slow follower, and even seeds the lost responses.
+// Overlapping faults at random nodes rarely give that. The lease simulation runs only the payments, the model and the
+// scenarios of restores, on one shard. It injects these faults once each, in random order, at the leader or a follower.
+// To save time, odd seeds omit the slow follower, and even seeds the lost responses.
 var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node){
 	"leader crash":   func(s *simulation, leader, _ *nodetest.Node) { s.kill(leader, s.upTo(3*time.Second)) },
 	"follower crash": func(s *simulation, _, follower *nodetest.Node) { s.kill(follower, s.upTo(time.Second)) },
@@ -55,6 +55,8 @@ func TestLeaseSimulation(t *testing.T) {
 		defer s.checkPromises()
 		s.startModel(seed, !secure)
 		defer s.checkModel()
+		s.startScenarios(chaos.ScenarioConfig{Seed: seed, OnlyRestores: true, Spread: time.Second})
+		defer s.scenarios.Close()
 		defer s.watchIdleAgents()()
 		omitted := []string{"lost responses", "slow follower"}[seed%2]
 		names := slices.DeleteFunc(slices.Sorted(maps.Keys(leaseFaults)), func(name string) bool { return name == omitted })
@@ -76,6 +78,7 @@ func TestLeaseSimulation(t *testing.T) {
 		payments.Go(s.payments.Finish)
 		s.model.finish()
 		payments.Wait()
+		s.finishScenarios()
 		c.VerifyLedgers()
 	})
 }
@@ -121,6 +124,7 @@ func (s *simulation) loseBareQuorum(leader, follower *nodetest.Node) {
 
 // restoreLater lets the workers continue after a backup, and then restores it.
 func (s *simulation) restoreLater(_, _ *nodetest.Node) {
+	completeUntil := time.Now()
 	backup := s.c.Backup()
 	s.pass(15 * time.Second)
 	for _, n := range s.c.Nodes {
@@ -128,7 +132,9 @@ func (s *simulation) restoreLater(_, _ *nodetest.Node) {
 	}
 	s.payments.Restoring()
 	s.model.restoring()
+	resumeScenarios := s.scenarios.Restoring(completeUntil)
 	s.pass(6 * time.Second) // longer than a duplicate is delayed, but shorter than some leases
 	s.c.Restore(node.RestoreConfig{Backup: backup})
+	resumeScenarios(s.t.Context())
 	s.pass(10 * time.Second)
 }

@@ -11,8 +11,9 @@ import (
 type LossyDialer struct {
 	Host *Host
 
-	toLose atomic.Int64
-	lost   atomic.Int64
+	toLose   atomic.Int64
+	lost     atomic.Int64
+	received atomic.Int64
 }
 
 // Lose drops the responses to the next count requests. A TLS handshake counts as a request.
@@ -20,6 +21,9 @@ func (d *LossyDialer) Lose(count int) { d.toLose.Store(int64(count)) }
 
 // Lost returns the number of responses that were dropped.
 func (d *LossyDialer) Lost() int { return int(d.lost.Load()) }
+
+// Received returns the number of bytes that the dialer's connections have read.
+func (d *LossyDialer) Received() int { return int(d.received.Load()) }
 
 // Dial connects from the dialer's host.
 func (d *LossyDialer) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -45,6 +49,7 @@ func (c *lossyConn) Write(p []byte) (int, error) {
 
 func (c *lossyConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	c.dialer.received.Add(int64(n))
 	if n > 0 && c.doomed.Load() {
 		c.dialer.lost.Add(1)
 		_ = c.Close()

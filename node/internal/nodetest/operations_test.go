@@ -203,9 +203,7 @@ var clockOffsets = []time.Duration{-48 * time.Hour, -5 * time.Minute, 2 * time.M
 
 func (s *simulation) setClock(n *nodetest.Node, offset, d time.Duration) {
 	logf("the clock of %s is off by %v", n.ID, offset)
-	if s.scenarios != nil { // the lease simulation has none
-		s.scenarios.SettingWrongClock()
-	}
+	s.scenarios.SettingWrongClock()
 	s.tellDelivery((*chaos.Delivery).ClockIsWrong)
 	s.clocks.Store(n.ID, offset)
 	s.after(d, func() { s.clocks.Delete(n.ID) })

@@ -10,17 +10,20 @@ import (
 	"github.com/quorate/quorate/node/client"
 )
 
-// startScenarios starts the scripts of package scenarios within the given period. The site may be nil.
-func (s *simulation) startScenarios(seed uint64, spread time.Duration, site *chaos.ScenarioSite) {
+// startScenarios starts the scripts of package scenarios in the simulation's cluster. It sets the fields of cfg that
+// depend on that cluster.
+func (s *simulation) startScenarios(cfg chaos.ScenarioConfig) {
 	host := s.c.NewHost()
 	urls := s.c.URLs()[:founders]
-	connect := func(cfg client.Config) *client.Client {
+	cfg.Client = func(cfg client.Config) *client.Client {
 		cfg.URLs = urls
 		return host.Client(cfg)
 	}
-	held := func() bool { return s.held.Load() && !s.releasing.Load() }
-	s.scenarios = chaos.StartScenarios(s.t.Context(), chaos.ScenarioConfig{Seed: seed, Client: connect, Secure: s.c.AdminToken != "",
-		Serve: s.serveOrigin, FormatHeld: held, Site: site, Spread: spread, Report: s.report})
+	cfg.Serve = s.serveOrigin
+	cfg.FormatHeld = func() bool { return s.held.Load() && !s.releasing.Load() }
+	cfg.Secure = s.c.AdminToken != ""
+	cfg.Report = s.report
+	s.scenarios = chaos.StartScenarios(s.t.Context(), cfg)
 }
 
 // finishScenarios runs the loop until the scripts have ended.

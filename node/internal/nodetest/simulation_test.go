@@ -125,7 +125,7 @@ func simulate(t *testing.T, seed uint64) {
 		s.load.StartMistakes(t.Context())
 		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs()[:founders], c.BusyTransport())
 		defer s.checkPromises()
-		s.startScenarios(seed, *duration, nil)
+		s.startScenarios(chaos.ScenarioConfig{Seed: seed, Spread: *duration})
 		defer s.scenarios.Close()
 		defer s.startDelivery(seed)()
 		s.startModel(seed, seed%4 == 3)

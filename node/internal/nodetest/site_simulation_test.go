@@ -26,12 +26,16 @@ import (
 )
 
 // The site simulation links a single node to the simulation's cluster. Tasks and effects cross in both directions
-// under the faults of the hub, the site and the link. In the middle, the uplink is down for 30 days. At the end,
-// the device is replaced.
+// under the faults of the hub, the site and the link. In the middle, the uplink is down for 30 days. The phases of
+// site_phases_test.go follow. At the end, the device is replaced.
 //
 // Most of those days pass while the nodes are stopped, because running nodes have timers. In between, both clusters
 // run, accept tasks, finish copies and apply their retention. The rules are those of package crossing and of the
-// simulation, and no task or carrier may stay open.
+// simulation, and no task or carrier may stay open. The phases add these rules:
+//
+//   - round_trips: An upload does not take the five requests of an effect.
+//   - oversized: An input above the site's limit does not cross the line.
+//   - recall: After a site's restore, the hub answers for the verifiers of uploaded effects.
 
 const (
 	siteName     = "shop-7"
@@ -39,6 +43,8 @@ const (
 	siteOutage   = 30 * day
 	thinUplink   = 64_000 // bits per second
 	siteDrainFor = 15 * time.Minute
+
+	sitePayloadLimit = 128 << 10
 )
 
 // hubOperations are the simulation's operations that need no orders and lose no history.
@@ -83,13 +89,20 @@ func TestSiteSimulation(t *testing.T) {
 		defer func() { s.stopLink() }()
 		s.stopWorkers = s.steady.Work(t.Context())
 		defer func() { s.stopWorkers() }()
-		s.startScenarios(seed, *duration/3, &chaos.ScenarioSite{Name: siteName, Client: s.device.Admin})
+		site := &chaos.ScenarioSite{Name: siteName, Client: s.device.Admin, MaxPayloadBytes: sitePayloadLimit}
+		s.startScenarios(chaos.ScenarioConfig{Seed: seed, Site: site, Spread: *duration / 3})
 		defer s.scenarios.Close()
 		s.underFaults(*duration / 3)
 		s.finishScenarios()
 		s.outage()
 		s.underFaults(*duration / 3)
 		s.checkEnd()
+		s.measureLine()
+		if seed%2 == 1 { // each takes over a minute
+			s.cancelDuringOutage()
+		} else {
+			s.restoreSite()
+		}
 		s.replaceDevice()
 	})
 }
@@ -109,7 +122,10 @@ func (s *siteSimulation) addSite(seed uint64, thin bool) {
 	s.must(err)
 	s.file = link.File{Site: siteName, Addresses: s.c.URLs(), Authority: status.Authority, Token: added.Token}
 	s.device = nodetest.Start(s.t, nodetest.Options{Nodes: 1, Latency: time.Millisecond, Seed: seed,
-		Config: func(cfg *node.Config) { cfg.AutoApprove = effects }})
+		Config: func(cfg *node.Config) {
+			cfg.AutoApprove = effects
+			cfg.MaxPayloadBytes = sitePayloadLimit
+		}})
 	s.uplink = s.c.NewHost()
 	s.line = &nodetest.LossyDialer{Host: s.uplink}
 	if thin {
@@ -241,12 +257,16 @@ func (s *siteSimulation) failLink() {
 
 // await runs the loop until check succeeds, and fails the test if that takes too long.
 func (s *siteSimulation) await(what string, check func(context.Context) error) {
+	s.awaitEvery(2*time.Second, what, check)
+}
+
+func (s *siteSimulation) awaitEvery(interval time.Duration, what string, check func(context.Context) error) {
 	var done atomic.Bool
 	var err error
 	s.era.requests.Go(func() {
 		defer done.Store(true)
 		deadline := time.Now().Add(siteDrainFor)
-		for err = check(s.era.ctx); err != nil && time.Now().Before(deadline) && sleep(s.era.ctx, 2*time.Second); {
+		for err = check(s.era.ctx); err != nil && time.Now().Before(deadline) && sleep(s.era.ctx, interval); {
 			err = check(s.era.ctx)
 		}
 	})
@@ -365,9 +385,13 @@ func (s *siteSimulation) checkEnd() {
 }
 
 func (s *siteSimulation) checkLoads() {
-	printChecks(s.steady.Checks())
-	printChecks(s.delayed.Checks())
-	for _, v := range append(s.steady.Check(), s.delayed.Check()...) {
+	s.checkLoad(s.steady)
+	s.checkLoad(s.delayed)
+}
+
+func (s *siteSimulation) checkLoad(load *chaos.SiteLoad) {
+	printChecks(load.Checks())
+	for _, v := range load.Check() {
 		s.report(v.Rule, "task %s: %s", v.Task, v.Detail)
 	}
 }
