@@ -61,6 +61,8 @@ type LinkConnected struct {
 	Parts bool `json:"parts,omitempty" doc:"Every node accepts gzip, max_kib, upload and download"`
 	Carry bool `json:"carry,omitempty" doc:"Every node accepts carry, and close together with carry or in a lease request"`
 
+	Confirm bool `json:"confirm,omitempty" doc:"Every node accepts stopped_ms"`
+
 	MaxPayloadBytes int `json:"max_payload_bytes,omitempty" doc:"The limit of an input, context or result. Present if every node accepts sizes in place of a larger payload"`
 
 	FirstClusterID string `json:"first_cluster_id,omitempty" doc:"At a restored site: the ID that the cluster had before all its restores"`
@@ -313,7 +315,7 @@ type LinkCompare struct {
 	Digest   LinkDigest `json:"digest,omitempty" doc:"Of the leases or carriers that the link knows"`
 	Blocked  LinkDigest `json:"blocked,omitempty" doc:"The blocked_digest that the link knows"`
 
-	StoppedMillis int64 `json:"stopped_ms,omitempty" doc:"The as_of_ms of an earlier comparison, after which the link has stopped the copies of all cancelled tasks"`
+	StoppedMillis *int64 `json:"stopped_ms,omitempty" doc:"The as_of_ms of an earlier comparison, after which the link has stopped the copies of all cancelled tasks; 0 if there is none. If it is omitted, retention takes this comparison as that confirmation. Needs format 9"`
 }
 
 // LinkState is the response to a [LinkCompare].

@@ -17,7 +17,8 @@ const (
 	idleCompareInterval = time.Hour
 )
 
-// isActive reports whether a comparison could find anything to do.
+// isActive reports whether a comparison could find anything to do. If not, the link's polls tell the origin that no copy
+// is left to stop, and retention relies on that.
 func (d *direction) isActive() bool {
 	return len(d.held)+len(d.carriers)+len(d.paused) > 0 || time.Now().Before(d.unsureUntil)
 }
@@ -53,6 +54,9 @@ func (d *direction) compare(ctx context.Context) error {
 	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest, StoppedMillis: d.stoppedMillis})
 	if err != nil {
 		return err
+	}
+	if origin.AsOfMillis != 0 && d.stoppedMillis == nil { // the origin's format was raised during this session
+		d.stoppedMillis = new(int64)
 	}
 	d.updateHeld(&origin)
 	var digest api.LinkDigest
@@ -147,8 +151,8 @@ func (d *direction) stopCopies(ctx context.Context, asOfMillis int64) error {
 	}
 	stopped, err := exchange(ctx, d.receiver, stops, func(list []api.CopyStop) api.LinkExchange { return api.LinkExchange{Stop: list} })
 	needsRetry := func(r api.LinkResult) bool { return r.Error != nil && r.Error.Retry != api.RetryNo }
-	if err == nil && !slices.ContainsFunc(slices.Concat(results, stopped), needsRetry) {
-		d.stoppedMillis = asOfMillis
+	if err == nil && asOfMillis != 0 && !slices.ContainsFunc(slices.Concat(results, stopped), needsRetry) {
+		d.stoppedMillis = &asOfMillis
 	}
 	return err // the next comparison repeats what has failed
 }

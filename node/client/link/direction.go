@@ -57,7 +57,7 @@ type session struct {
 	atOrigin, atReceiver clusterView
 	paused               []string // the carriers whose copies the receiver has paused, sorted
 
-	stoppedMillis int64 // see [api.LinkCompare]; 0 unless the origin has sent a time, because earlier releases reject it
+	stoppedMillis *int64 // see [api.LinkCompare]; nil until the origin is known to accept it, because earlier releases do not
 
 	comparedAt  time.Time
 	compareAt   time.Time
@@ -93,6 +93,9 @@ func (d *direction) run(ctx context.Context) error {
 	d.session = session{results: make(chan pollResult, pollKinds), takeBatch: firstBatch, carrierBatch: firstBatch, openBatch: maxBatch}
 	d.expected = map[string]expectedCarrier{}
 	d.fetchBatch = firstBatch
+	if d.origin.acceptsConfirmations {
+		d.stoppedMillis = new(int64)
+	}
 	d.declarations = "" // the receiver may have lost them
 	for _, h := range d.held {
 		h.task = nil // a mark may have been saved, and the time left is outdated

@@ -33,7 +33,7 @@
 //     too, the effect is reported as unknown. It is never sent again without evidence that it did not happen.
 //   - A verifier or rollback waits while the task that it is about has a carrier, unless that copy is in doubt.
 //   - A copy is never cancelled because its original is missing. The origin may have been restored. Instead, the origin
-//     keeps a cancelled task until a comparison confirms that its copy was stopped.
+//     keeps a cancelled task until a comparison, or the poll of an idle link, confirms that its copy was stopped.
 //   - Copies are created in the order of their originals (order.go).
 //   - A message to or from the hub takes about a second (budget.go). A larger payload crosses in parts (parts.go).
 //   - Each direction has its own goroutine and connections, and sends its reports before further copies.

@@ -22,8 +22,9 @@ type end struct {
 	line   line
 	pinned bool // see [linkwire.WithPinnedCA]
 
-	maxPayload int // see [api.LinkConnected]; 0 if it is unknown
-	reported   reportedCarriers
+	maxPayload           int  // see [api.LinkConnected]; 0 if it is unknown
+	acceptsConfirmations bool // of stopped copies; see [api.LinkCompare]
+	reported             reportedCarriers
 }
 
 // call tries each of the cluster's nodes once. The link must learn of an outage, so that it stops taking tasks.
@@ -49,6 +50,7 @@ func (e *end) connect(ctx context.Context, in api.LinkConnect) (api.LinkConnecte
 	out, err := call(ctx, e, (*client.Client).LinkConnect, in)
 	e.line.reset(out.Parts && e.isHub(), time.Since(began))
 	e.maxPayload = out.MaxPayloadBytes
+	e.acceptsConfirmations = out.Confirm
 	e.line.carries = out.Carry && e.isHub()
 	refusal, ok := errors.AsType[*api.Error](err)
 	switch {

@@ -29,9 +29,7 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 		compare = e.compareCarriers
 	}
 	now := e.r.LedgerMillis()
-	if in.StoppedMillis <= now { // otherwise a clock was set back
-		e.stoppedMillis = in.StoppedMillis
-	}
+	e.confirmByComparison(&in, now)
 	out, err := compare(ctx, in.Digest)
 	if !in.Carriers && e.hasFormat9() {
 		out.AsOfMillis = now

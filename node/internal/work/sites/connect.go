@@ -61,6 +61,7 @@ func (s *Service) Connect(ctx context.Context, in api.LinkConnect) (out api.Link
 	out.Parts = s.acceptsParts()
 	out.MaxPayloadBytes = s.payloadLimit()
 	out.Carry = s.acceptsCarry()
+	out.Confirm = s.hasFormat9()
 	out.FirstClusterID = next.Value.FirstClusterID
 	out.Version = s.r.Cfg.Version
 	out.Identity, out.Contested = next.Value.Identity, next.Value.Contested

@@ -17,7 +17,7 @@ type end struct {
 	site, fleet, agent string
 	partBytes          int // from the request's max_kib; 0: the link reads no parts
 
-	stoppedMillis int64 // from a comparison's stopped_ms; see cancellations.go
+	stoppedMillis int64 // the time that this request confirms, or 0; see cancellations.go
 }
 
 func (s *Service) endOf(x *stored) *end {

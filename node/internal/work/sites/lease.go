@@ -79,6 +79,7 @@ func (e *end) take(ctx context.Context, request api.LeaseRequest, in *api.LinkLe
 	if e.Contested {
 		return api.LinkLeases{Contested: true}, nil
 	}
+	e.confirmByPoll(in)
 	waiting, stop := context.WithCancel(ctx)
 	defer stop()
 	var watcher contain.Group
