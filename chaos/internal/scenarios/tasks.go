@@ -256,8 +256,23 @@ func (s *scenario) retryOnce() {
 		s.expect("a new retry has started nothing", epochs == before, false)
 	}
 	for _, number := range []int{0, task.MaxRetryRequests - 1} {
-		s.expect("the epochs after a repeated retry", retry(number), epochs)
+		got := retry(number)
+		subject := fmt.Sprint("the epochs after the repetition of retry ", number, " at ", path)
+		if got != epochs {
+			subject += s.historyOf(id) + s.historyOf(child)
+		}
+		s.expect(subject, got, epochs)
 	}
+}
+
+// historyOf returns a task's audit records, to explain a violation.
+func (s *scenario) historyOf(id string) string {
+	page, _ := s.admin.Audit(s.ctx, api.AuditFilter{TaskID: id}) // an error must not hide the violation
+	var lines strings.Builder
+	for _, r := range page.Records {
+		fmt.Fprintf(&lines, "\n%s %s %s by %q: %s", r.Time.Format("15:04:05.000"), id, r.Verb, r.Actor, r.To)
+	}
+	return lines.String()
 }
 
 // outputPatch completes tasks with the largest output patch, and with a larger one. Erasure deletes a patch with its result.
