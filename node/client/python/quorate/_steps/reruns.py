@@ -8,8 +8,10 @@ Invariants:
 - Only the outermost unwound step runs again, and only after each of its refused calls has passed a check.
 - It overlaps no function or proxied call of its last try. It repeats that try's unsaved calls, as the next attempt would.
 - After a limit, it repeats no tool call. That call could use up the budget again, and so be repeated at each reset.
+- It calls no function of a step without retries again. That function may have changed the handler's state.
 - It gets a new frame. The old one stays unwound, so a job or a thread that the last try has left behind can make no call.
-- Nothing runs again if any wait of the attempt has no check. The rerun could need a lock that is held around that wait.
+- Nothing runs again if any wait of the attempt has no check, or has unwound a step without retries. The rerun could need a
+  lock that is held around that wait.
 """
 
 import asyncio
@@ -66,6 +68,8 @@ class Reruns:
             if not (self._may_resume() and self._has_caller(unwound)):
                 return []
             if any(unwound in frame.outward() for frame in self._functions):
+                return []
+            if any(frame.has_unwound or unwound in frame.outward() for frame in self._store.single_tries):
                 return []
             checks: list[WaitCheck] = []
             for frame, release in self._store.deferrals:

@@ -83,6 +83,7 @@ class StepStore:
         self._spared: set[Frame] = set()  # deferred, but not unwound, because they could not run again in place
         self.deferrals: list[tuple[Frame | None, ReleaseError]] = []
         self.resumed: Future | None = None  # exists while deferrals end the attempt, and is done if reruns cancel them all
+        self.single_tries: set[Frame] = set()  # the steps without retries that have begun, and are not saved
         self._held: list[HeldCall] = []
         self._unwind_timer: Future | None = None  # starts with the first step that must wait
         self._may_unwind = False

@@ -82,6 +82,8 @@ class Tries:
     ) -> None:
         """Tries a step's function until its value or its error is saved."""
         rerun = await self._perform(frame, work, blocks, save, policy)
+        with self._store.lock:
+            self._store.single_tries.discard(frame)
         while current := rerun:
             with self._operations.in_place_of_unwound(current):
                 rerun = await self._perform(current, work, blocks, save, policy)
@@ -121,6 +123,9 @@ class Tries:
         operations.check()
         while not is_rerun and self._must_yield(frame):
             await self._yield(frame)
+        if not policy.retries:
+            with self._store.lock:
+                self._store.single_tries.add(frame)
         for tries in itertools.count(earlier + 1):
             frame.tries = tries
             try_began = time.monotonic()
