@@ -256,9 +256,9 @@ class Context(_BaseContext, BlockingSteps):
             with inside(held):
                 yield Reservation(held.id, held.epoch)
         except BaseException:
-            block(locks.leave(held, has_failed=True), interruptible=False)
+            block(locks.leave(held, has_failed=True, caller=origin()), interruptible=False)
             raise
-        if block(locks.leave(held, has_failed=False), interruptible=False):
+        if block(locks.leave(held, has_failed=False, caller=origin()), interruptible=False):
             self.step(held.end_step, held.outcome, identity=None)
 
     def hand_off(
@@ -312,9 +312,9 @@ class AsyncContext(_BaseContext, AsyncSteps):
             with inside(held):
                 yield Reservation(held.id, held.epoch)
         except BaseException:
-            await bridge(locks.leave(held, has_failed=True))
+            await bridge(locks.leave(held, has_failed=True, caller=origin()))
             raise
-        if await bridge(locks.leave(held, has_failed=False)):
+        if await bridge(locks.leave(held, has_failed=False, caller=origin())):
             await self.step(held.end_step, held.outcome, identity=None)
 
     async def hand_off(

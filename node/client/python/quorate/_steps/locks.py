@@ -5,6 +5,7 @@
   that it might wait forever.
 - After an exception, such a block keeps the lock for the next attempt, until another operation shows that the
   handler has caught the exception.
+- Any block of a function that unwinds keeps the lock. The step's next try takes it over, because it repeats the block's name.
 """
 
 import asyncio
@@ -22,6 +23,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._core.config import log
+from .._core.frames import is_unwinding
 from .._errors import QuorateError, WaitTimeoutError
 from .._tasks.attempt import Attempt
 from .._transport.cluster import LONG_POLL_SECONDS
@@ -181,8 +183,10 @@ class Locks:
         finally:
             _waiters.discard(block)
 
-    async def leave(self, block: Block, has_failed: bool) -> bool:
+    async def leave(self, block: Block, has_failed: bool, caller: object) -> bool:
         """Returns whether the caller must run the block's end step."""
+        if is_unwinding(caller):
+            return block.is_finished
         if block.retaken:
             await self._release(block.retaken)
         if block.is_finished:
