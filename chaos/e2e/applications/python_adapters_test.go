@@ -46,6 +46,7 @@ func TestPythonToolWaits(t *testing.T) {
 		modules      []string
 	}{
 		{"locks", *frameworkPython, []string{"test_tool_locks"}},
+		{"siblings", *frameworkPython, []string{"test_tool_siblings"}},
 		{"agents", *frameworkPython, []string{"test_tool_waits_agents", "test_tool_waits_guide"}},
 		{"langgraph", *langGraphPython, []string{"test_tool_waits_langgraph"}},
 	}

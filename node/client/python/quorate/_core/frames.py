@@ -95,7 +95,7 @@ class Frame:
 
 
 class HeldCall:
-    """A refused tool call that is sent again while steps are busy; see _proxy/tool_waits.py."""
+    """A refused tool call that is sent again when its wait is over; see _proxy/tool_waits.py."""
 
     def __init__(self, release: "ReleaseError") -> None:
         self.release = release  # ends the attempt, unless the call passes first

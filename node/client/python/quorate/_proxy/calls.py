@@ -4,8 +4,10 @@ A request goes to another node only if the origin has certainly not received it.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
-from contextlib import AsyncExitStack, suppress
+import math
+import time
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import AsyncExitStack, contextmanager, suppress
 from dataclasses import dataclass
 
 from .._core.caller import Source
@@ -32,6 +34,7 @@ class Sender:
     has_known_step: bool  # the caller is the call's own step, and not just the one that has started its thread
     consumer_error: type[Cancelled] | None = None  # set if the call may run on a queue's consumer; it is also an Exception
     is_in_client_task: bool = False  # an MCP client sends it from a background task, where an error ends the session
+    is_handlers_own: bool = False  # it is made outside any step, and is not the job of a step
 
     @property
     def is_on_consumer(self) -> bool:
@@ -40,6 +43,11 @@ class Sender:
     def stop_error(self, reason: str) -> Cancelled:
         """Cancelled alone is no Exception, so it would end a consumer that other steps and tasks still need."""
         return (self.consumer_error or Suspended)(reason)
+
+
+def is_handlers_own(caller: Caller, source: Source) -> bool:
+    """Any other asyncio task or thread of the handler may be a queue's consumer, even one that asyncio.gather has started."""
+    return isinstance(caller, Attempt) and source is Source.SDK
 
 
 def waiting_caller(caller: Caller) -> Caller:
@@ -86,7 +94,8 @@ class Route:
         is_job = source is Source.THREAD or resolved is not inferred
         is_named = caller is self.step and self.is_step_certain and not is_in_client_task
         has_known_step = isinstance(caller, Frame) and (is_named or not is_job)
-        return Sender(caller, has_known_step, consumer_error if is_job and not is_in_client_task else None, is_in_client_task)
+        error = consumer_error if is_job and not is_in_client_task else None
+        return Sender(caller, has_known_step, error, is_in_client_task, is_handlers_own(caller, source))
 
     def possible_caller(self, inferred: Caller, source: Source) -> Attempt | None:
         """Returns another task whose prompt a call of the owner may carry, so that the proxy checks its data class too."""
@@ -142,6 +151,23 @@ def note_caller(attempt: Attempt, caller: Caller) -> None:
     attempt.proxy_callers.add(caller.name if isinstance(caller, Frame) else "")
 
 
+@dataclass
+class Activity:
+    """Shows when a caller has last waited for the response to an admitted call. Only the I/O loop changes it."""
+
+    reads: int = 0  # in progress
+    received_at: float = -math.inf
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        self.reads += 1
+        try:
+            yield
+        finally:
+            self.received_at = time.monotonic()
+            self.reads -= 1
+
+
 class Exchange:
     """One request and its response. The coroutines run on the I/O loop; timeout limits each of them."""
 
@@ -151,6 +177,7 @@ class Exchange:
         self._timeout = timeout
         self._connection = AsyncExitStack()
         self._chunks: AsyncIterator[bytes] | None = None
+        self.activity = Activity()  # replaced with that of its caller if the call is admitted
 
     async def send(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
         async with asyncio.timeout(self._timeout):
@@ -200,7 +227,8 @@ class Exchange:
     async def read(self) -> bytes:
         """Returns the next part of the body, or b"" at its end."""
         async with asyncio.timeout(self._timeout):
-            return await anext(self._chunks, b"") if self._chunks else b""
+            with self.activity.reading():
+                return await anext(self._chunks, b"") if self._chunks else b""
 
     async def close(self) -> None:
         await self._connection.aclose()

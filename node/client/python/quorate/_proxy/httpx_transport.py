@@ -25,7 +25,7 @@ from .._transport.http import Response
 from .._transport.link import start
 from . import mcp_calls as _mcp_calls
 from .calls import Caller, Exchange, Route, Sender, attempt_of, note_caller
-from .tool_resends import send_counted, send_until_admitted
+from .tool_resends import offered_check, send_counted, send_until_admitted
 from .tool_waits import WAIT_HEADER, ToolWaiter, await_stop_if_unwinding, delay_repeated_call, wait_in_headers
 
 if TYPE_CHECKING:
@@ -94,7 +94,7 @@ class _Transport:
             while True:
                 response = start(send_until_admitted(exchange, find_sender().caller, *arguments)).result()
                 ending = wait_in_headers(response.headers)
-                if not (ending and waiter.block(find_sender(), ending)):
+                if not (ending and waiter.block(find_sender(), ending, offered_check(response, *arguments[1:]))):
                     return _response(self._package, response, exchange)
                 start(exchange.close()).result()
 
@@ -115,11 +115,12 @@ class _Transport:
                 response, call.must_resend = await asyncio.wrap_future(start(sending))
                 call.has_lost_session = response.status == 404 and "mcp-session-id" in request.headers
                 call.ending = wait_in_headers(response.headers)
+                call.check = offered_check(response, *arguments[1:])
                 return _response(self._package, response, exchange)
             while True:
                 response = await asyncio.wrap_future(start(send_until_admitted(exchange, find_sender().caller, *arguments)))
                 ending = wait_in_headers(response.headers)
-                if not (ending and await waiter.wait(find_sender(), ending)):
+                if not (ending and await waiter.wait(find_sender(), ending, offered_check(response, *arguments[1:]))):
                     return _response(self._package, response, exchange)
                 await asyncio.wrap_future(start(exchange.close()))
 

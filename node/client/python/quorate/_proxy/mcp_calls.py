@@ -21,9 +21,10 @@ from .._core.config import log
 from .._core.frames import Frame
 from .._errors import Cancelled, ReleaseError, describe
 from .._introspection.mcp_client import Hooks, wrap_client
-from .calls import Caller, Sender, waiting_caller
+from .calls import Caller, Sender, is_handlers_own, waiting_caller
 from .tool_resends import await_resend
 from .tool_waits import WAIT_META, ToolUnavailableError, ToolWaiter, in_adapter, wait_in_meta
+from .wait_checks import WaitCheck
 
 CONNECTION_CLOSED = -32000
 
@@ -34,6 +35,7 @@ class Call:
     source: Source  # of that caller
     find_sender: Callable[[], Sender] | None = None  # set by the proxy's transport
     ending: ReleaseError | None = None  # of the attempt, if the proxy has asked the task to wait
+    check: WaitCheck | None = None  # of that wait
     has_lost_session: bool = False
     must_resend: bool = False  # a limit has refused the request, and the caller waits in place
     error: BaseException | None = None
@@ -46,7 +48,8 @@ class Call:
         if self.find_sender:
             return self.find_sender()
         caller = waiting_caller(self.inferred)
-        return Sender(caller, has_known_step=isinstance(caller, Frame) and self.source is not Source.THREAD)
+        has_known_step = isinstance(caller, Frame) and self.source is not Source.THREAD
+        return Sender(caller, has_known_step, is_handlers_own=is_handlers_own(caller, self.source))
 
 
 sending: contextvars.ContextVar[Call | None] = contextvars.ContextVar("quorate_mcp_call", default=None)
@@ -71,7 +74,7 @@ def _new_call() -> Call:
 async def _must_resend(call: Call, waiter: ToolWaiter, ending: ReleaseError | None) -> bool:
     if call.must_resend and await await_resend(call.sender().caller):
         return True
-    return ending is not None and await waiter.wait(call.sender(), ending)
+    return ending is not None and await waiter.wait(call.sender(), ending, call.check)
 
 
 async def _receive(call: Call, request: Callable[[], Awaitable[Any]]) -> Any:

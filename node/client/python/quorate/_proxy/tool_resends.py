@@ -6,6 +6,8 @@ function has already made, and under a budget it might never get past them. Requ
 
 import asyncio
 import json
+import math
+import time
 import weakref
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -14,16 +16,18 @@ from .._core.frames import Frame, is_unwinding
 from .._errors import ReleaseError, ToolWait
 from .._tasks.attempt import Attempt
 from .._transport.http import Response
-from .calls import Caller, Exchange, attempt_of
+from .calls import Activity, Caller, Exchange, attempt_of
 from .tool_waits import RESEND_SECONDS, WAIT_HEADER, warn_about_refusal
 from .wait_checks import CHECK_HEADER, WaitCheck
 
 TOOL_RAN_HEADER = "quorate-tool-ran"
+_ENDLESS_METHOD = b'"subscriptions/listen"'  # an MCP client reads its response in the background
 
 
 @dataclass
 class _Calls:
     in_flight: int = 0
+    activity: Activity = field(default_factory=Activity)
     has_unsaved: bool = False  # a tool has run, or a model has answered
     tool_ran: bool = False
     model_waits: dict[object, int] = field(default_factory=dict)  # the try of each call that waits only to keep a model's answer
@@ -36,6 +40,12 @@ _calls: weakref.WeakKeyDictionary[Frame | Attempt, _Calls] = weakref.WeakKeyDict
 def has_calls_in_flight(frame: Frame) -> bool:
     calls = _calls.get(frame)
     return calls is not None and calls.in_flight > 0
+
+
+def seconds_since_call(frame: Frame) -> float:
+    """Returns how long ago the frame has last received part of a response since its last refusal, or 0 during a call."""
+    calls = _calls.get(frame, _Calls())
+    return 0 if calls.in_flight or calls.activity.reads else time.monotonic() - calls.activity.received_at
 
 
 def may_repeat_in_vain(frame: Frame, release: ReleaseError) -> bool:
@@ -58,6 +68,10 @@ def wait_checks(frame: Frame) -> list[WaitCheck]:
     return [check for check in refusals if check] if all(refusals) else []
 
 
+def offered_check(response: Response, path: str, headers: Mapping[str, str], body: bytes) -> WaitCheck | None:
+    return WaitCheck(path, headers, body) if CHECK_HEADER in response.headers else None
+
+
 async def send_until_admitted(
     exchange: Exchange, caller: Caller, method: str, path: str, headers: Mapping[str, str], body: bytes
 ) -> Response:
@@ -77,16 +91,22 @@ async def send_counted(
     if not (caller and attempt and attempt.repeatable and method == "POST"):
         return await exchange.send(method, path, headers, body), False
     calls = _calls.setdefault(caller, _Calls())
+    is_tracked = not caller.awaits_tool and _ENDLESS_METHOD not in body  # a loop in a waiting step must not delay it forever
     calls.in_flight += 1
     try:
         response = await exchange.send(method, path, headers, body)
+        if WAIT_HEADER in response.headers:
+            calls.activity.received_at = -math.inf
+        elif is_tracked:
+            calls.activity.received_at = time.monotonic()
+            exchange.activity = calls.activity
     finally:
         calls.in_flight -= 1
     attempt.limit_waits.pop(call, None)
     calls.model_waits.pop(call, None)
     calls.refusals.pop(call, None)
-    if CHECK_HEADER in response.headers:
-        calls.refusals[call] = WaitCheck(path, headers, body)
+    if check := offered_check(response, path, headers, body):
+        calls.refusals[call] = check
     elif response.headers.get(WAIT_HEADER) in ("approval", "limit"):
         calls.refusals[call] = None
     calls.tool_ran |= TOOL_RAN_HEADER in response.headers

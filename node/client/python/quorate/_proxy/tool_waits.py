@@ -7,22 +7,28 @@ The call does not return, so neither the handler nor a model can take the proxy'
 The attempt ends when its other running steps are saved, and those may be waiting for this call:
 
 - If the call's step is known and no step runs inside it, its function unwinds and releases its locks; see _steps/unwinding.py.
-- Any other call is held: it is sent again until it passes, or no step is busy. It may be a running step's job on a queue.
+- If it is certainly the handler's own call, it only waits for the end of the attempt.
+- Any other call may be a running step's job on a queue, so it is held: it is sent again if its wait ends while a step is busy.
+
+The next attempt would repeat a held call that has passed. Until that call is saved, later refused calls are therefore held too,
+even if no step is busy.
 """
 
 import asyncio
 import concurrent.futures
 import contextvars
 import functools
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from typing import Any
 
 from .._core.config import log
 from .._core.frames import Frame, HeldCall, is_unwinding, unwindings
 from .._errors import ReleaseError, ToolWait, causes
 from .._tasks.attempt import YIELDED, Attempt, running_loop
+from .._transport.link import start
 from .calls import Sender, attempt_of
+from .wait_checks import WaitCheck
 
 WAIT_HEADER = "quorate-wait"  # "approval", "limit" or "outage"
 WAIT_META = "dev.quorate/wait"  # the same, in a tool's result
@@ -93,15 +99,18 @@ class ToolWaiter:
         return self
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if self._held and error is None:
+            attempt, held = self._held
+            attempt.open_steps()._store.note_passed(held)
         self._drop_held(is_abandoned=isinstance(error, asyncio.CancelledError))
 
-    def block(self, sender: Sender, ending: ReleaseError) -> bool:
+    def block(self, sender: Sender, ending: ReleaseError, check: WaitCheck | None) -> bool:
         """Returns True if the call must be sent again, and False if the caller cannot wait. Otherwise it raises."""
         if not (attempt := _waiting_attempt(sender)):
             return False
-        if held := self._hold(attempt, sender, ending):
-            with attempt.waiting(), attempt.open_steps()._store.pause(held) as ended:
-                concurrent.futures.wait([ended], RESEND_SECONDS)
+        if held := self._hold(attempt, sender, ending, check):
+            with _pause(attempt, held, check) as ends:
+                concurrent.futures.wait(ends, return_when=concurrent.futures.FIRST_COMPLETED)
             if _may_resend(attempt):
                 return True
         concurrent.futures.wait(self._end_attempt(attempt, sender, ending), return_when=concurrent.futures.FIRST_COMPLETED)
@@ -110,28 +119,35 @@ class ToolWaiter:
         attempt.check()
         raise sender.stop_error(YIELDED)
 
-    async def wait(self, sender: Sender, ending: ReleaseError) -> bool:
+    async def wait(self, sender: Sender, ending: ReleaseError, check: WaitCheck | None) -> bool:
         """Like block, but cancels the caller."""
         if not (attempt := _waiting_attempt(sender)):
             return False
-        if held := self._hold(attempt, sender, ending):
-            with attempt.waiting(), attempt.open_steps()._store.pause(held) as ended:
-                await _any_done([ended], RESEND_SECONDS)
+        if held := self._hold(attempt, sender, ending, check):
+            with _pause(attempt, held, check) as ends:
+                await _any_done(ends)
             if _may_resend(attempt):
                 return True
         stops = self._end_attempt(attempt, sender, ending)
         if sender.is_on_consumer:
-            # The job's future must get the error before its step cancels it, so the step is due at once.
-            attempt.open_steps()._store.end_unwind_grace()
+            # The job's future must get the error before its step cancels it, so nothing is awaited between the two.
+            with attempt.open_steps()._store.unwind_on_exit() as turn:
+                if not any(future.done() for future in (turn, *stops)):
+                    await _any_done([turn, *stops])
             if not any(stop.done() for stop in stops):
                 await _any_done(stops)
             raise sender.stop_error(YIELDED)
         await _any_done(stops)
         raise asyncio.CancelledError(attempt.notice() or YIELDED)
 
-    def _hold(self, attempt: Attempt, sender: Sender, ending: ReleaseError) -> HeldCall | None:
-        can_unwind = sender.has_known_step and sender.caller not in attempt.open_steps()._store.around_busy()
-        if can_unwind or not _may_resend(attempt):
+    def _hold(self, attempt: Attempt, sender: Sender, ending: ReleaseError, check: WaitCheck | None) -> HeldCall | None:
+        if sender.is_handlers_own or not _may_resend(attempt):
+            return None
+        if isinstance(ending, ToolWait) and (not check or str(ending) == _LIMIT_ERROR):
+            return None  # a budget would count each resend for an approval, and such a limit must fail the task
+        store = attempt.open_steps()._store
+        can_unwind = sender.has_known_step and sender.caller not in store.around_busy()
+        if can_unwind and not store.must_stay():
             return None
         held = self._held[1] if self._held else HeldCall(ending)
         held.release = ending
@@ -189,10 +205,27 @@ def _may_resend(attempt: Attempt) -> bool:
     return not (attempt.ending or attempt.reason())
 
 
-async def _any_done(futures: Sequence[concurrent.futures.Future[Any]], timeout: float | None = None) -> None:
+@contextmanager
+def _pause(attempt: Attempt, held: HeldCall, check: WaitCheck | None) -> Iterator[list[concurrent.futures.Future[Any]]]:
+    """Yields futures, the first of which ends the pause before a held call is sent again."""
+    store = attempt.open_steps()._store
+    with attempt.waiting(), store.pause(held) as ended:
+        is_due = start(_until_due(attempt, check))
+        try:
+            yield [ended, is_due]
+        finally:
+            is_due.cancel()
+
+
+async def _until_due(attempt: Attempt, check: WaitCheck | None) -> None:
+    """Runs on the I/O loop."""
+    await asyncio.sleep(RESEND_SECONDS)
+    while check and _may_resend(attempt) and not await check.is_over(attempt):
+        await asyncio.sleep(RESEND_SECONDS)
+
+
+async def _any_done(futures: Sequence[concurrent.futures.Future[Any]]) -> None:
     waiters = [asyncio.wrap_future(future) for future in futures]
-    if timeout is not None:  # that of asyncio.wait would count as a timeout of the program
-        waiters.append(asyncio.ensure_future(asyncio.sleep(timeout)))
     try:
         await asyncio.wait(waiters, return_when=asyncio.FIRST_COMPLETED)
     finally:

@@ -16,7 +16,7 @@ from .._core.frames import Branch, Frame, HeldCall, enclosing, expiries, promise
 from .._errors import PermanentError, QuorateError, ReleaseError, ThrottledError
 from .._introspection.event_loop import expire_own_timeout, has_pending_timeout
 from .._introspection.lineage import clock
-from .._proxy.tool_resends import lacks_check, may_repeat_in_vain
+from .._proxy.tool_resends import lacks_check, may_repeat_in_vain, seconds_since_call
 from .._tasks.attempt import STOPPED, SUSPENDED, THROTTLED_SECONDS, YIELDED, Attempt, running_loop
 from .._transport.cluster import LONG_POLL_SECONDS, Node
 from .._transport.link import start
@@ -85,7 +85,9 @@ class StepStore:
         self.resumed: Future | None = None  # exists while deferrals end the attempt, and is done if reruns cancel them all
         self.single_tries: set[Frame] = set()  # the steps without retries that have begun, and are not saved
         self._held: list[HeldCall] = []
-        self._unwind_timer: Future | None = None  # starts with the first step that must wait
+        self._passed: set[Frame | None] = set()  # the callers of the held calls that have passed; None is the handler
+        self._unwind_timer: Future | None = None  # exists while a grace period runs
+        self._consumer_turns: list[Future] = []
         self._may_unwind = False
         self._idle = False
         self._changes = 0  # invalidates the suspension timer
@@ -207,22 +209,49 @@ class StepStore:
     def _unwind(self) -> None:
         """Ends the deferred functions that contain no busy operation, once the grace period is over; see unwinding.py."""
         if not self._may_unwind:
-            self._unwind_timer = self._unwind_timer or self.background(self._await_unwind_grace())
+            self._unwind_timer = self._unwind_timer or self.background(self._await_unwind_grace(UNWIND_GRACE_SECONDS))
             return
+        callers = [busy for busy in self._busy if isinstance(busy, Frame)]
+        callers += [frame for frame in self._deferred if frame.awaits_tool]  # a busy step may await one of their other calls
+        quiet = min(map(seconds_since_call, callers), default=math.inf)
+        if quiet < UNWIND_GRACE_SECONDS:
+            self._unwind_timer = self._unwind_timer or self.background(self._await_unwind_grace(UNWIND_GRACE_SECONDS - quiet))
+            return
+        for turn in self._consumer_turns:
+            if not turn.done():
+                turn.set_result(None)
+        if not self._consumer_turns:
+            self._unwind_now()
+
+    def _unwind_now(self) -> None:
         for frame in self._deferred - self._spared - self.around_busy():
             self._deferred.discard(frame)
             if frame.unwinding and not frame.unwinding.done():
                 frame.interrupted = True
                 frame.unwinding.set_result(None)
 
-    async def _await_unwind_grace(self) -> None:
-        await asyncio.sleep(UNWIND_GRACE_SECONDS)
-        self.end_unwind_grace()
-
-    def end_unwind_grace(self) -> None:
+    async def _await_unwind_grace(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
         with self.lock:
+            self._unwind_timer = None
             self._may_unwind = True
             self._changed()
+
+    @contextmanager
+    def unwind_on_exit(self) -> Iterator[Future]:
+        """Lets an asyncio consumer choose the moment of the unwinding. The future is done once no proxied call delays it."""
+        turn = promise()
+        with self.lock:
+            self._consumer_turns.append(turn)
+            self._may_unwind = True
+            self._changed()
+        try:
+            yield turn
+        finally:
+            with self.lock:
+                self._consumer_turns.remove(turn)
+                if turn.done():
+                    self._unwind_now()
 
     @contextmanager
     def pause(self, held: HeldCall) -> Iterator[Future]:
@@ -237,6 +266,15 @@ class StepStore:
         finally:
             with self.lock:
                 held.pause = None
+
+    def note_passed(self, held: HeldCall) -> None:
+        with self.lock:
+            self._passed.add(held.frame)
+
+    def must_stay(self) -> bool:
+        """Returns whether another attempt would repeat a held call, and nothing but a refusal would end this attempt."""
+        with self.lock:
+            return not (self._waits or self._parked) and any(not (frame and frame.ended) for frame in self._passed)
 
     def held_calls(self) -> list[HeldCall]:
         with self.lock:
@@ -614,7 +652,7 @@ class StepStore:
 
     def _changed(self) -> None:
         self._changes += 1
-        if not self._busy and any(held.pause for held in self._held):
+        if not self._busy and any(held.pause for held in self._held) and not self.must_stay():
             self.abandon_held()
         if isinstance(self._attempt.ending, ReleaseError) and not self._busy:
             self._attempt.stop(YIELDED)

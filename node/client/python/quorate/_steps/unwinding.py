@@ -10,7 +10,9 @@ Invariants:
 - A function unwinds only when no operation inside it is busy, so no running step is cancelled and later repeated.
 - It keeps running if its wait has no check, or a rerun would repeat a tool call in vain. Another step may need its timeout.
 - The other steps first get a few seconds to finish. If they need none of its locks, that usually ends the attempt.
-- It sees the same as at the end of an attempt: its asyncio task is cancelled, and its operations and proxied calls raise.
+- They get those seconds again after each proxied call. A step is not waiting for a lock during its call, and the unwinding
+  could abort the call, by closing a client or cancelling an asyncio task that both steps use.
+- The function sees the same as at an attempt's end: its asyncio task is cancelled, and its operations and proxied calls raise.
 - Its outcome is neither saved nor delivered, so a framework cannot pass the interruption to a model.
 """
 
