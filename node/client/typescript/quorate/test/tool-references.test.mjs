@@ -157,3 +157,16 @@ test("a list that is replaced by a longer copy saves no graph", async () => {
   const [{ named }] = steps.find(({ name }) => name === "tool/add").value.changes;
   assert.deepEqual([named.patches.length, named.graph], [1, undefined]);
 });
+
+for (const [count, isShared] of [[3, true], [10, false]]) {
+  test(`a replay restores ${count} documents of 1 MB that refer to their owner`, async () => {
+    const { result, warnings } = await run(async (t) => {
+      const state = { user: { name: "ann" }, documents: [] };
+      for (let n = 0; n < count; n++) await use(t, state, `load${n}`, () => state.documents.push({ owner: state.user, text: String(n).repeat(1e6) }));
+      await t.sleep("replay", "1h");
+      return state.documents.map(({ owner, text }) => [text.length, owner.name, owner === state.user]);
+    });
+    assert.deepEqual(result, Array(count).fill([1e6, "ann", isShared]));
+    assert.deepEqual(warnings.map((text) => text.includes("every reference as a copy")), isShared ? [] : [true]);
+  });
+}

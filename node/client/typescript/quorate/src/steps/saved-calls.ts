@@ -6,13 +6,13 @@ import { pack, unpack } from "../core/framework-values.js";
 import type { Step } from "../core/step-types.js";
 import type { Frame } from "./frame.js";
 import { privateMembers, splitValue } from "./private-values.js";
+import { type GraphUsage, graphUsageOf, uncountedBytes, withoutGraphs } from "./saved-graphs.js";
 import { saveValue } from "./steps.js";
 import type { Change } from "./tool-state/timeline.js";
 
 const partBytes = 384 << 10; // a larger value is split, because a step holds at most 1 MiB and a proxy may pass less
 const maxResultBytes = 16 << 20;
 const maxChangeBytes = 16 << 20; // of one task, so that they leave room for its other steps
-const uncountedBytes = 1 << 10; // smaller changes are always saved
 /** An SDK without toolState takes this step for a tool call that it cannot read, and so leaves the task to another worker. */
 export const stateMarker = "!tool/state";
 
@@ -45,22 +45,33 @@ export function kept(frame: Frame, name: string): Outcome | undefined {
 /** A value that cannot be stored is saved as an error, so that the call does not run again.
  * A stream ticket reads neither the changes nor, with `hasChanges`, those inside the result. */
 export async function save(frame: Frame, name: string, outcome: Outcome, call: Label | undefined, took = 0, hasChanges = false): Promise<void> {
+  const result = hasChanges && "result" in outcome ? outcome.result as { changes: Change[] } : undefined;
+  const changes = (result ?? outcome).changes ?? [];
+  const usage = graphUsageOf(frame, name, changes);
+  if (!usage.lacksGraphs) return store(frame, name, outcome, { call, ...usage }, took, hasChanges);
+  const reduced = { ...(result ?? outcome), changes: withoutGraphs(changes) };
+  return store(frame, name, result ? { result: reduced } : reduced as Outcome, { call, ...usage }, took, hasChanges);
+}
+
+async function store(frame: Frame, name: string, outcome: Outcome, fields: GraphUsage & { call?: Label }, took: number, hasChanges = false): Promise<void> {
   const [field, value] = "error" in outcome ? ["error", outcome.error] : ["result", outcome.result];
   const changes = outcome.changes?.length ? outcome.changes : undefined;
   const size = changes ? Buffer.byteLength(JSON.stringify(changes)) : 0;
-  const changeBytes = size > uncountedBytes ? size : undefined;
-  if (changeBytes && [...frame.journal.history.steps.values()].reduce((sum, { value }) => sum + (Object(value).changeBytes ?? 0), size) > maxChangeBytes) {
+  const patchBytes = changes ? Buffer.byteLength(JSON.stringify(withoutGraphs(changes))) : 0;
+  const changeBytes = size > uncountedBytes ? patchBytes : undefined; // it also marks a value in parts as one with changes
+  if (patchBytes > uncountedBytes && [...frame.journal.history.steps.values()].reduce((sum, { value }) => sum + (Object(value).changeBytes ?? 0), patchBytes) > maxChangeBytes) {
     frame.attempt.cluster.warn(`the tools' changes in task ${frame.attempt.lease.task_id} exceed ${maxChangeBytes >> 20} MiB, so a replay cannot restore those of step "${name}"; store the data with t.file`);
-    return save(frame, name, { ...outcome, changes: undefined }, call, took, hasChanges);
+    return store(frame, name, { ...outcome, changes: undefined }, { call: fields.call }, took, hasChanges);
   }
   let saved: object;
   let bytes: Buffer;
   try {
     saved = { [field]: pack(value) };
     bytes = Buffer.from(JSON.stringify(saved));
-    if (bytes.length > maxResultBytes) throw new RangeError(`it exceeds ${maxResultBytes >> 20} MiB; store it with t.file`);
+    const graphBytes = hasChanges ? fields.graphBytes ?? 0 : 0;
+    if (bytes.length - graphBytes > maxResultBytes) throw new RangeError(`it exceeds ${maxResultBytes >> 20} MiB; store it with t.file`);
   } catch (e) {
-    return save(frame, name, { error: new TypeError(`the ${field} of step "${name}" cannot be stored: ${(e as Error).message}`), changes }, call, took);
+    return store(frame, name, { error: new TypeError(`the ${field} of step "${name}" cannot be stored: ${(e as Error).message}`), changes }, fields, took);
   }
   if (changes?.some(({ named }) => named) && !frame.journal.get(stateMarker)) await saveValue(frame, stateMarker, { call: { stage: "state" }, changes: [] }, 0);
   if (bytes.length + size > partBytes) {
@@ -68,7 +79,7 @@ export async function save(frame: Frame, name: string, outcome: Outcome, call: L
   } else if (changes || hasChanges) {
     saved = { ...saved, changes, [privateMembers]: hasChanges ? ["changes", "result.changes"] : ["changes"] };
   }
-  await saveValue(frame, name, { ...saved, call, changeBytes }, took);
+  await saveValue(frame, name, { ...saved, ...fields, changeBytes }, took);
 }
 
 /** Returns the names of the parts. They depend on the content, because an earlier attempt may have saved parts of another value. */

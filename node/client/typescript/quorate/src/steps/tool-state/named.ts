@@ -10,6 +10,7 @@ import { typeName } from "../../core/options.js";
 import { entriesOf, isInstance, kindOf } from "../../core/shapes.js";
 import type { Frame } from "../frame.js";
 import { holdsChanges, kept } from "../saved-calls.js";
+import { ignoresGraphs } from "../saved-graphs.js";
 import { Differ, type Edit, membersOf } from "./diff.js";
 import { EnclosingStep, type Patches, type Variables } from "./enclosing.js";
 import type { ToolLog } from "./log.js";
@@ -153,9 +154,10 @@ export class NamedState {
     if (named.patches.some(([name]) => !states.has(name))) {
       throw this.log.mismatch("has changed a toolState that this code no longer passes; pass it as before, or give the changed code a new target");
     }
-    const objects = this.prepare(id, named, states, restoration);
+    const graph = named.graph && !ignoresGraphs(this.caller) ? named.graph : undefined;
+    const objects = this.prepare(id, { patches: named.patches, graph }, states, restoration);
     const patcher = this.patcher(id, restoration, objects);
-    if (objects) for (const [number, edit] of named.graph?.edits ?? []) patcher.apply(objects[number], edit, option);
+    if (objects) for (const [number, edit] of graph?.edits ?? []) patcher.apply(objects[number], edit, option);
     else for (const [name, patch] of named.patches) if (patch) patcher.apply(states.get(name), patch, option);
   }
 
