@@ -340,7 +340,7 @@ cases["a loop that catches every error stops at its next tool call"] = async (wo
     const refund = await refunderOf(t, world.name);
     return t.step("refund", async () => {
       for (; ; caught++) {
-        const text = await refund(1).catch((error) => error.name !== "CancelledError" && "closed");
+        const text = await refund(1).catch((error) => !error.message.includes("the task is suspended") && "closed");
         if (text) return text;
       }
     });

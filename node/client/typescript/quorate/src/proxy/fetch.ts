@@ -13,7 +13,9 @@ import type { Attempt } from "../tasks/attempt.js";
 import type { Cluster, Node } from "../transport/cluster.js";
 import { outageStatus } from "../transport/foreign.js";
 import { ConnectError } from "../transport/tls.js";
-import { OpenRequests, refuseNewCall, sendUntilAdmitted } from "./tool-resends.js";
+import { type OpenCalls, openCallsOf } from "./open-calls.js";
+import { SuspendedError, suspendedResponse } from "./suspension.js";
+import { messageOf, OpenRequests, refuseCall, refuseNewCall, sendUntilAdmitted } from "./tool-resends.js";
 import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
 import { checkPathOf, noteRefusal } from "./wait-checks.js";
 
@@ -88,12 +90,24 @@ interface Call {
 }
 
 async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean): Promise<Response> {
+  try {
+    return await sendOrRefuse(call, frame, isCancelled);
+  } catch (error) {
+    if (!(error instanceof SuspendedError && call.request.headers.has("mcp-protocol-version"))) throw error;
+    const isAbandoned = isCancelled() || call.signal.aborted; // the client would report the response as an error of its own
+    return isAbandoned ? new Promise(() => {}) : suspendedResponse(messageOf(call.body).id);
+  }
+}
+
+async function sendOrRefuse(call: Call, frame: Frame, isCancelled: () => boolean): Promise<Response> {
   const { attempt } = frame;
   if (frame.parked) return refuseNewCall(frame, call.body);
   attempt.proxyCallers.add(frame.prefix);
-  const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry));
   const canWait = call.request.method === "POST" && attempt.releasable;
-  const response = await (canWait ? sendUntilAdmitted(frame, call, isCancelled, send) : send());
+  const openCalls = canWait ? openCallsOf(attempt) : undefined;
+  const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry), openCalls);
+  const response = await (openCalls ? openCalls.track(sendUntilAdmitted(frame, call, isCancelled, send)) : send());
+  if (!response) return refuseCall(frame, call.body);
   const wait = response.headers.get(waitHeader);
   const check = (): Promise<Response> => forward({ ...call, path: checkPathOf(call.path) }, attempt, new Scope(attempt.held));
   noteRefusal(frame, response, wait === "limit" || wait === "approval", check);
@@ -103,7 +117,7 @@ async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean):
   return wait === "outage" && response.ok ? new Response(response.body, { status: 503, headers: response.headers }) : response;
 }
 
-async function forward(call: Call, attempt: Attempt | undefined, scope: Scope): Promise<Response> {
+async function forward(call: Call, attempt: Attempt | undefined, scope: Scope, openCalls?: OpenCalls): Promise<Response> {
   const { signal } = call;
   let cutOff = (): unknown => undefined;
   scope.addEventListener("abort", () => signal.aborted && cutOff()); // first, or the caller's timeout would look like a broken connection
@@ -121,6 +135,7 @@ async function forward(call: Call, attempt: Attempt | undefined, scope: Scope): 
   for (let i = 0; i < response.rawHeaders.length; i += 2) headers.append(response.rawHeaders[i], response.rawHeaders[i + 1]);
   const status = response.statusCode ?? 0;
   const empty = [204, 205, 304].includes(status);
+  openCalls?.trackBody(response);
   if (empty) response.resume();
   return new Response(empty ? null : Readable.toWeb(response) as ReadableStream, { status, headers });
 }

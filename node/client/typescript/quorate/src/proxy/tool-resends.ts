@@ -43,7 +43,7 @@ export class OpenRequests {
   }
 }
 
-function messageOf(body: Buffer): { jsonrpc?: unknown; id?: unknown; method?: unknown; params?: { requestId?: unknown } } {
+export function messageOf(body: Buffer): { jsonrpc?: unknown; id?: unknown; method?: unknown; params?: { requestId?: unknown } } {
   try {
     return Object(JSON.parse(body.toString()));
   } catch { // such as the empty body of GET
@@ -61,14 +61,13 @@ export function hasCallsInFlight(frame: Frame): boolean {
 
 /** Takes the place of a call that is not sent, because another call of the frame has ended the attempt. */
 export function refuseNewCall(frame: Frame, body: Buffer): Promise<never> {
-  const isToolCall = messageOf(body).jsonrpc !== undefined;
-  if (frame.awaitsTool) return frame.journal.parked.refuseAgain(frame, isToolCall);
+  if (frame.awaitsTool) return frame.journal.parked.refuseAgain(frame, messageOf(body).jsonrpc !== undefined);
   return refuseCall(frame, body);
 }
 
-function refuseCall(frame: Frame, body: Buffer): Promise<never> {
-  frame.journal.parked.stop(frame);
-  return frame.journal.parked.refuse(frame, messageOf(body).jsonrpc !== undefined);
+/** The same for a call that began before that. */
+export function refuseCall(frame: Frame, body: Buffer): Promise<never> {
+  return frame.journal.parked.refuseFollower(frame, messageOf(body).jsonrpc !== undefined);
 }
 
 function warnOfRefusal({ attempt: { cluster, lease } }: Frame): void {
@@ -85,10 +84,11 @@ async function pauseWithoutSlot({ attempt }: Frame, signal: AbortSignal): Promis
   await pause(resendMs, signal).finally(() => attempt.waits--);
 }
 
-/** Sends a POST request, and repeats it while a limit refuses it and the frame has unsaved calls. */
+/** Sends a POST request, and repeats it while a limit refuses it and the frame has unsaved calls.
+ * It returns nothing if a concurrent call ends the attempt meanwhile. */
 export async function sendUntilAdmitted(
   frame: Frame, call: { body: Buffer; signal: AbortSignal }, isCancelled: () => boolean, send: () => Promise<Response>,
-): Promise<Response> {
+): Promise<Response | undefined> {
   const calls = callsByFrame.get(frame) ?? { inFlight: 0, hasUnsaved: false, toolRan: false };
   callsByFrame.set(frame, calls);
   const modelWaits = modelWaitsByAttempt.get(frame.attempt) ?? new Map<object, Frame>();
@@ -112,7 +112,7 @@ export async function sendUntilAdmitted(
     const hasGivenUp = [...modelWaits.values()].some((other) => other !== frame && other.prefix === frame.prefix);
     const hasTimeout = hasGivenUp || frame.expiry !== undefined; // it would end the wait, and repeat the step's calls
     if (!hasTimeout) await pauseWithoutSlot(frame, call.signal);
-    if (frame.parked) return refuseCall(frame, call.body);
+    if (frame.parked) return undefined;
     const isAbandoned = frame.closed || isCancelled();
     if (hasTimeout || isAbandoned || performance.now() > deadline) {
       if (!isAbandoned) endWait();

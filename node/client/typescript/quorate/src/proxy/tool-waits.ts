@@ -7,9 +7,10 @@
 
 import { current, frameOf } from "../core/current.js";
 import { describe } from "../core/error-text.js";
-import { CancelledError, PermanentError, ReleaseError, UnavailableError } from "../core/errors.js";
+import { PermanentError, ReleaseError, UnavailableError } from "../core/errors.js";
 import type { Frame } from "../steps/frame.js";
 import { release, type Settlement } from "../tasks/outcome.js";
+import { SuspendedError } from "./suspension.js";
 
 export const waitHeader = "quorate-wait"; // "approval", "limit" or "outage"
 const waitMeta = "dev.quorate/wait"; // the same, in a tool's result
@@ -18,13 +19,6 @@ const limitError = "a limit has refused a tool call";
 
 /** The server has refused a call because it no longer knows the session, as after a restart. */
 export const sessionEnded = Symbol("session ended");
-
-/** The code is past a suspension. Programs see it as a CancelledError. */
-export class SuspendedError extends CancelledError {
-  constructor() {
-    super("the task is suspended, and its handler will run again");
-  }
-}
 
 /** The reason why a frame's latest call has run no tool. */
 const reasons = new WeakMap<Frame, unknown>();

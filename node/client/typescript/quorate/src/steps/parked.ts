@@ -5,6 +5,8 @@
 //
 // - A refused tool call throws, so that its function unwinds. The function's outcome is discarded, and it can start no
 //   further call or operation, so a `catch` cannot continue with the refusal.
+// - Nothing throws while a proxied call of the attempt is under way, because a `finally` could abort that call.
+// - The handler's own code gets no error, because its `finally` could close a client that running steps still need.
 // - A second tool call of a function that has caught that error stays pending, because a loop would otherwise repeat its
 //   unproxied calls. Once the function has ended, such a call is a job that it has left in a queue, and throws.
 // - A waiting step never throws into the code around it, whose `catch` would take the wait for a failure. If that code is
@@ -12,13 +14,12 @@
 //   once the proxy has said that its wait is over.
 
 import { current, frameOf } from "../core/current.js";
-import { setImmediate } from "../core/real-timers.js";
 import { pause } from "../core/timers.js";
+import { openCallsOf } from "../proxy/open-calls.js";
+import { isSuspension, SuspendedError, turnForSuspension } from "../proxy/suspension.js";
 import { hasCallsInFlight, hasRunTool } from "../proxy/tool-resends.js";
-import { SuspendedError } from "../proxy/tool-waits.js";
 import { waitCheckOf } from "../proxy/wait-checks.js";
 import { release, type Settlement } from "../tasks/outcome.js";
-import { causesOf } from "../tasks/step-errors.js";
 import type { Frame } from "./frame.js";
 import type { Journal } from "./journal.js";
 
@@ -31,10 +32,13 @@ export const maxRejections = 1000;
 
 export const pending = (): Promise<never> => new Promise(() => {});
 const isWithin = (frame: Frame | undefined, outer: Frame): boolean => frame !== undefined && (frame === outer || isWithin(frame.parent, outer));
+const following = (): Settlement => release("another call of the task waits for a tool", 0);
+/** A step's job on a queue also gets the root frame, but its async context is that of an earlier job, or none. */
+const isHandlersOwn = (frame: Frame): boolean => !frame.parent && current.getStore() === frame;
 
 /** Returns whether a try's outcome is discarded. A queue may run the step's call in another frame, and then only the error tells. */
 export function mustWait({ parked, attempt }: Frame, thrown: unknown): boolean {
-  return parked > 0 || (attempt.releasable && causesOf(thrown).some((cause) => cause instanceof SuspendedError));
+  return parked > 0 || (attempt.releasable && isSuspension(thrown));
 }
 
 export function callerAwaitsTool(): boolean {
@@ -59,7 +63,7 @@ export class ParkedSteps {
   }
 
   /** Makes the frame's code wait for the next attempt. The default is for code that only follows another call's wait. */
-  stop(frame: Frame, settlement: Settlement = release("another call of the task waits for a tool", 0)): void {
+  stop(frame: Frame, settlement: Settlement = following()): void {
     if (frame.awaitsTool) return;
     frame.awaitsTool = true;
     for (let outer: Frame | undefined = frame; outer; outer = outer.parent) outer.parked++;
@@ -68,13 +72,28 @@ export class ParkedSteps {
 
   /** Returns the outcome of a call that has stopped the frame. A step's tool call always throws, because other tasks may
    * share its lock, and an MCP client would reject it when it is closed. The others throw only if a step may need that. */
-  refuse(frame: Frame, isToolCall: boolean): Promise<never> {
+  async refuse(frame: Frame, isToolCall: boolean): Promise<never> {
+    if (isHandlersOwn(frame)) return pending();
+    const openCalls = openCallsOf(frame.attempt);
+    do {
+      await openCalls.untilEmpty();
+      await turnForSuspension(); // by then, the last call's function has returned or begun its next call
+    } while (!openCalls.isEmpty);
     const mayBlock = (isToolCall && frame.parent !== undefined) || this.runsOutside(frame.parent && frame);
-    return mayBlock ? Promise.reject(new SuspendedError()) : pending();
+    if (mayBlock) throw new SuspendedError();
+    return pending();
+  }
+
+  /** Returns the outcome of a call that is not sent, because a step inside the frame or another of its calls waits. */
+  refuseFollower(frame: Frame, isToolCall: boolean): Promise<never> {
+    if (isHandlersOwn(frame)) return this.journal.waits.park(frame, following()); // its other branches continue
+    this.stop(frame);
+    return this.refuse(frame, isToolCall);
   }
 
   /** Returns the outcome of a call or operation that starts after the frame has stopped. */
   async refuseAgain(frame: Frame, isToolCall: boolean): Promise<never> {
+    if (isHandlersOwn(frame)) return pending();
     const count = (this.rejections.get(frame) ?? 0) + 1;
     this.rejections.set(frame, count);
     const mayBeLoop = isToolCall || count > maxCaughtRejections;
@@ -82,7 +101,6 @@ export class ParkedSteps {
     // Outside a step, a tool call may be the job of any step, on a queue that has lost its context.
     const limit = frame.parent ? maxRejections : this.openTries.size + (isToolCall ? 0 : maxCaughtRejections);
     if (count > limit) return pending();
-    await new Promise(setImmediate);
     return this.refuse(frame, isToolCall);
   }
 
@@ -97,7 +115,8 @@ export class ParkedSteps {
   async afterDeferral(tried: Frame, inner: Frame, settlement: Settlement): Promise<void> {
     void this.journal.waits.park(inner, settlement);
     // A repeated tool call could use up the budget again, and so be repeated at each reset.
-    await (hasRunTool(tried) || hasCallsInFlight(tried) ? pending() : this.untilWaitIsOver(inner, waitCheckOf(tried)));
+    const wouldRepeat = hasRunTool(tried) || hasCallsInFlight(tried) || this.runsInside(tried);
+    await (wouldRepeat ? pending() : this.untilWaitIsOver(inner, waitCheckOf(tried)));
   }
 
   /** Ends the attempt for an operation that the cluster does not admit now. Resolves if the caller must repeat the operation,
@@ -144,6 +163,10 @@ export class ParkedSteps {
     for (let outer = inner.parent; outer?.parent; outer = outer.parent) {
       if (outer.closed || outer.awaitsTool || outer.expiry?.aborted) return false;
     }
-    return inner.hasOneWait && !hasCallsInFlight(inner) && ![...this.openTries].some((each) => isWithin(each.parent, inner));
+    return inner.hasOneWait && !hasCallsInFlight(inner) && !this.runsInside(inner);
+  }
+
+  private runsInside(frame: Frame): boolean {
+    return [...this.openTries].some((each) => isWithin(each.parent, frame));
   }
 }

@@ -6,7 +6,7 @@ import { NotDoneError, PermanentError, ReleaseError, StepError } from "../core/e
 import { encode, milliseconds, rejectInstance, requireKnown, typeName } from "../core/options.js";
 import type { Chunks, FileOptions, Identified, MapOptions, Parsed, Step, StepOptions, StoredFile, Validator } from "../core/step-types.js";
 import { abandonedWait, checkInterruption, deferral, proxyDown } from "../proxy/deferral.js";
-import { SuspendedError } from "../proxy/tool-waits.js";
+import { SuspendedError } from "../proxy/suspension.js";
 import { type Settlement, UnreadableError } from "../tasks/outcome.js";
 import { describeFully, stepErrorOf } from "../tasks/step-errors.js";
 import { type Fault, isCutOff, isRejected } from "../transport/outage.js";
@@ -134,6 +134,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
   journal.waits.busy(1);
   try {
     const backoff = new Backoff(frame, name, tries);
+    const canRepeat = tries.retries > 0 && !tries.once; // the function may have changed the handler's data
     if (journal.history.below.has(name)) await backoff.resume();
     for (;;) {
       const inner = backoff.nextFrame();
@@ -147,7 +148,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         inner.checkResult?.(value);
       } catch (thrown) {
         if (mustWait(inner, thrown)) {
-          await journal.parked.afterUnwinding(inner, !tries.once);
+          await journal.parked.afterUnwinding(inner, canRepeat);
           continue;
         }
         const e = abandonedWait(inner, thrown) ?? thrown;
@@ -162,7 +163,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
         const isFutile = !fault && !tries.explicit && isRejected(e);
         const isLast = isFutile || backoff.isLast(fault);
         const deferred = (attempt.defersAtOnce && deferral(attempt, e)) || (isLast && await proxyDown(attempt, e));
-        if (deferred && (!frame.parent || tries.once)) return deferred;
+        if (deferred && (!frame.parent || !canRepeat)) return deferred;
         if (deferred) {
           await journal.parked.afterDeferral(inner, backoff.nextFrame(), deferred);
           continue;

@@ -3,7 +3,8 @@
 import { frameOf } from "../../core/current.js";
 import { describe } from "../../core/error-text.js";
 import { PermanentError, ReleaseError, StepError } from "../../core/errors.js";
-import { awaitingTool, SuspendedError } from "../../proxy/tool-waits.js";
+import { SuspendedError } from "../../proxy/suspension.js";
+import { awaitingTool } from "../../proxy/tool-waits.js";
 import type { Frame } from "../../steps/frame.js";
 import { pending } from "../../steps/parked.js";
 import { digest, type Outcome, save } from "../../steps/saved-calls.js";

@@ -5,7 +5,7 @@
 // because skipping such a tool would change the numbers of repeated names.
 
 import { pause } from "../../core/timers.js";
-import { SuspendedError } from "../../proxy/tool-waits.js";
+import { SuspendedError } from "../../proxy/suspension.js";
 import type { Frame } from "../../steps/frame.js";
 import { maxBackoffMs } from "../../steps/outage-waits.js";
 import { digest, kept, save } from "../../steps/saved-calls.js";

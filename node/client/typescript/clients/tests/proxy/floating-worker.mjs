@@ -1,0 +1,30 @@
+// The worker of a test in ../unwinding.test.mjs. It is a process, because the test runner fails at any unhandled rejection.
+
+import { Client } from "@modelcontextprotocol/sdk/client/index.js";
+import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
+import { App } from "quorate";
+
+const [credential] = process.argv.slice(2);
+const app = new App();
+
+app.task(`refund:${credential}`, async (t, { hasBug }) => {
+  const { baseURL, fetch } = t.proxy(credential);
+  const client = new Client({ name: "worker", version: "1" });
+  await client.connect(new StreamableHTTPClientTransport(new URL(`${baseURL}/mcp`), { fetch }));
+  t.defer(() => client.close());
+  let settle;
+  const settled = new Promise((resolve) => { settle = resolve; });
+  const otherWork = settled.then(() => new Promise((resolve) => setImmediate(() => setImmediate(resolve))));
+  const refund = async () => {
+    const call = client.callTool({ name: "refund", arguments: { amount: 1 } }).finally(() => {
+      if (hasBug) void Promise.reject(new Error("a bug of the program"));
+      settle();
+    });
+    await otherWork;
+    return (await call).content[0].text;
+  };
+  const [text] = await Promise.all([t.step("refund", refund), t.step("report", () => otherWork)]);
+  return [text, process.listenerCount("unhandledRejection")];
+});
+
+await app.run();
