@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -20,6 +21,14 @@ func adviseKey(err error, key string) error {
 		return fmt.Errorf("%w\n  %s", err, advice)
 	}
 	return addHint(&e, advice)
+}
+
+// adviceForBatch says how to continue after a batch whose tasks may have been stored.
+func adviceForBatch(specs []api.TaskSpec) string {
+	if slices.ContainsFunc(specs, func(s api.TaskSpec) bool { return s.IdempotencyKey == "" }) {
+		return "a task without a key would be stored twice, so look for these with `quorate task list` before you resume"
+	}
+	return "they have keys, so it is safe to submit them again"
 }
 
 // adviseAfterSubmit corrects a temporary error of the wait for a submitted task. The read had no effect, but the command had.

@@ -61,3 +61,17 @@ func TestSubmitPrintsTheKeyOfATaskThatMayExist(t *testing.T) {
 		}
 	}
 }
+
+func TestSubmitSaysWhetherABatchInDoubtCanBeRepeated(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		refuse(w, api.Errorf(504, 5, "outcome_unknown", api.RetrySameKey, "timed out"))
+	}))
+	defer server.Close()
+	for want, flags := range map[string][]string{"would be stored twice": nil, "safe to submit them again": {"--key", "batch"}} {
+		var out, errs strings.Builder
+		args := append([]string{"submit", "mail:one", "--lines", "-", "--api", server.URL, "--patience", "200ms"}, flags...)
+		if run(args, strings.NewReader("a\nb\n"), &out, &errs) == 0 || !strings.Contains(errs.String(), want) {
+			t.Errorf("with %v, want a failure with %q:\n%s", flags, want, &errs)
+		}
+	}
+}

@@ -283,13 +283,14 @@ func (b *batcher) flush(ctx context.Context) error {
 			n++
 		}
 		b.next = b.lines[0]
+		advice := adviceForBatch(b.specs[:n]) // before SubmitBatch generates the missing keys
 		vs, err := b.cl.SubmitBatch(ctx, b.specs[:n])
 		if err == nil {
 			err = undecided(vs)
 		}
 		if err != nil {
 			if e, ok := errors.AsType[*api.Error](err); !ok || e.Retry == api.RetrySameKey {
-				b.unknownNote = fmt.Sprintf("; the next %d may also have been submitted", n)
+				b.unknownNote = fmt.Sprintf("; the next %d may also have been submitted; %s", n, advice)
 			}
 			return err
 		}

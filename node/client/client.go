@@ -337,6 +337,9 @@ func (c *Client) SubmitReturningKey(ctx context.Context, spec api.TaskSpec) (api
 	keys := generateKeys([]api.TaskSpec{spec})
 	var v api.SubmitVerdict
 	err := c.callRevising(ctx, requestTimeout, "POST", "/v1/tasks", &keys.specs[0], &v, func(err error) bool { return keys.revise(0, err) })
+	if e, ok := errors.AsType[*api.Error](err); ok {
+		dropProposedID(e)
+	}
 	return v, keys.specs[0].IdempotencyKey, err
 }
 
@@ -348,7 +351,11 @@ func (c *Client) SubmitBatch(ctx context.Context, specs []api.TaskSpec) ([]api.S
 	}
 	keys := generateKeys(specs)
 	send := func(specs []api.TaskSpec) ([]api.SubmitVerdict, error) { return c.postTasks(ctx, specs, &keys) }
-	return eachRevising(ctx, c, specs, send, func(v api.SubmitVerdict) *api.Error { return v.Error }, keys.revise)
+	verdicts, err := eachRevising(ctx, c, specs, send, func(v api.SubmitVerdict) *api.Error { return v.Error }, keys.revise)
+	for _, v := range verdicts {
+		dropProposedID(v.Error)
+	}
+	return verdicts, err
 }
 
 func (c *Client) postTasks(ctx context.Context, specs []api.TaskSpec, keys *generatedKeys) ([]api.SubmitVerdict, error) {

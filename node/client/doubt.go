@@ -49,3 +49,11 @@ func keepDoubts(verdicts []api.SubmitVerdict) {
 		keepDoubt(verdicts[i].Error)
 	}
 }
+
+// dropProposedID corrects the error of a submission whose last attempt was rejected after one in doubt. The error names
+// the ID that the last attempt has proposed, but the task would have that of the earlier one. e may be nil.
+func dropProposedID(e *api.Error) {
+	if e != nil && e.Retry == api.RetrySameKey && e.Code != "outcome_unknown" {
+		e.Task = ""
+	}
+}

@@ -130,3 +130,25 @@ func TestErrorKeepsTheDoubtOfAnEarlierAttempt(t *testing.T) {
 		(<-checks)()
 	}
 }
+
+// Each attempt proposes another ID. A caller who finds no task under the last one would submit again.
+func TestSubmissionInDoubtNamesNoTaskOfARejectedAttempt(t *testing.T) {
+	reject := func(w http.ResponseWriter, isBatch bool) {
+		e := api.Errorf(503, 5, "no_leader", api.RetryLater, "no leader")
+		e.Task = "t2"
+		if isBatch {
+			_ = json.NewEncoder(w).Encode(map[string]any{"tasks": []api.SubmitVerdict{{Error: e}}})
+			return
+		}
+		w.WriteHeader(e.Status)
+		_ = json.NewEncoder(w).Encode(e)
+	}
+	script := []reply{loseResponse, reject}
+	_, single := dialScript(t, script).Submit(t.Context(), api.TaskSpec{})
+	batch := firstError(dialScript(t, script).SubmitBatch(t.Context(), []api.TaskSpec{{}}))
+	for _, err := range []error{single, batch} {
+		if e, ok := errors.AsType[*api.Error](err); !ok || e.Retry != api.RetrySameKey || e.Task != "" {
+			t.Errorf("got %#v, want same_key without a task", err)
+		}
+	}
+}
