@@ -42,7 +42,7 @@
 // standard input.
 //
 // If a task is cancelled, times out, is reassigned or exceeds Timeout, the command's process group
-// gets SIGTERM. The other groups of its session get it too, unless a process of the command's group has
+// gets SIGTERM. The other groups of its session get it once that group is empty, unless it had
 // a handler, which may forward it. After Grace, the whole session gets SIGKILL (session_linux.go).
 // If the lease cannot be renewed, the session is killed before it expires.
 // When the command exits by itself, only the processes left

@@ -99,16 +99,30 @@ func TestScriptWithoutAHandlerHasItsOtherGroupsSignalled(t *testing.T) {
 	t.Parallel()
 	const tool = `trap 'echo term >log; exit' TERM; echo >ready; while :; do sleep 0.05; done`
 	const plain = `(read -r x <ready; echo >up) & timeout 1000 sh tool.sh; echo finished`
-	for name, c := range map[string]struct{ shell, script string }{
-		"bash":            {"bash", plain},
-		"dash":            {"dash", plain},
-		"ignored SIGTERM": {"bash", `timeout 1000 sh tool.sh & trap '' TERM; read -r x <ready; echo >up; wait`},
-	} {
-		t.Run(name, func(t *testing.T) {
+	for _, shell := range []string{"bash", "dash"} {
+		t.Run(shell, func(t *testing.T) {
 			t.Parallel()
-			if log := stopScript(t, c.shell, c.script, tool, 10*time.Second); log != "term\n" {
+			if log := stopScript(t, shell, plain, tool, 10*time.Second); log != "term\n" {
 				t.Errorf("the tool logged %q, want SIGTERM", log)
 			}
 		})
+	}
+}
+
+// Like tini, the launcher takes the signal with sigwait, so it has no handler. It forwards SIGTERM as SIGUSR1.
+func TestLauncherWithoutAHandlerMayForward(t *testing.T) {
+	t.Parallel()
+	const launcher = `import os, signal, subprocess
+tool = subprocess.Popen(["sh", "tool.sh"], preexec_fn=os.setpgrp)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+open("ready").readline()
+print(file=open("up", "w"), flush=True)
+signal.sigwait([signal.SIGTERM])
+tool.send_signal(signal.SIGUSR1)
+tool.wait()`
+	const tool = `trap 'echo direct >>log' TERM; trap 'forwarded=1' USR1
+		echo >ready; until [ "$forwarded" ]; do sleep 0.05; done; sleep 0.3; echo clean >>log`
+	if log := stopScript(t, "python3", launcher, tool, time.Hour); log != "clean\n" {
+		t.Errorf("the tool logged %q, want only its cleanup", log)
 	}
 }

@@ -28,6 +28,7 @@ type process struct {
 	stopping bool       // the running command was told to stop
 	killed   bool       // it was sent SIGKILL, so no grace period remains
 	paused   bool
+	forwards bool // a process of its group had a handler for the stop's SIGTERM
 }
 
 // start starts cmd, watched by g if g is not nil. Output goes to cmd's Stdout and Stderr, including
@@ -78,8 +79,16 @@ const sessionCheck = 50 * time.Millisecond
 
 // awaitOtherGroups gives the other process groups of a stopped command's session the rest of the grace period. It
 // returns when they have exited or supervise has killed them.
+//
+// Many programs abort their cleanup at a second SIGTERM, so those groups get one only if nobody can have forwarded it:
+// the command's group had no handler, and is now empty. The latter allows for a launcher that uses sigwait, such as tini.
 func (p *process) awaitOtherGroups() {
-	for p.inGracePeriod() && otherGroupsRun(p.cmd.Process.Pid) {
+	pid := p.cmd.Process.Pid
+	p.mu.Lock()
+	isSignalled := p.forwards
+	p.mu.Unlock()
+	for p.inGracePeriod() && otherGroupsRun(pid) {
+		isSignalled = isSignalled || signalOrphanedGroups(pid, syscall.SIGTERM)
 		time.Sleep(sessionCheck)
 	}
 }
@@ -103,10 +112,8 @@ func (p *process) killLeftovers() {
 	p.over = true
 }
 
-// stop sends SIGTERM or SIGKILL to the command's session, and reports whether the command was still running.
-// If a process of the command's group handles SIGTERM, only that group gets it: the handler may forward it, and many
-// programs abort their cleanup at a second one. If the command had exited before the first stop, its exit code is
-// its own decision, and other groups are spared.
+// stop sends SIGTERM to the command's group or SIGKILL to its session, and reports whether the command was still
+// running. If it had exited before the first stop, its exit code is its own decision, and other groups are spared.
 func (p *process) stop(s syscall.Signal) (running bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -116,13 +123,11 @@ func (p *process) stop(s syscall.Signal) (running bool) {
 	pid := p.cmd.Process.Pid
 	running = !isZombie(pid)
 	p.stopping = p.stopping || running
-	switch {
-	case p.stopping && s == syscall.SIGKILL:
+	if p.stopping && s == syscall.SIGKILL {
 		p.killed = true
 		signalSession(pid, s)
-	case p.stopping && !groupHandles(pid, s):
-		signalSession(pid, s)
-	default:
+	} else {
+		p.forwards = p.forwards || p.stopping && groupHandles(pid, s)
 		_ = signalGroup(pid, s) // the group may be empty
 	}
 	return running

@@ -97,6 +97,15 @@ func signalOtherGroups(leader int, s syscall.Signal) {
 	}
 }
 
+// signalOrphanedGroups calls signalOtherGroups and returns true, unless a process of the leader's group still runs.
+func signalOrphanedGroups(leader int, s syscall.Signal) bool {
+	if slices.ContainsFunc(sessionMembers(leader), func(m member) bool { return m.group == leader && m.runs() }) {
+		return false
+	}
+	signalOtherGroups(leader, s)
+	return true
+}
+
 // otherGroupsRun reports whether a process of the session that is outside the leader's group has not exited.
 func otherGroupsRun(leader int) bool {
 	return slices.ContainsFunc(otherMembers(leader), member.runs)

@@ -23,8 +23,11 @@ func signalSession(leader int, s syscall.Signal) {
 	_ = signalGroup(leader, s) // it may have exited already
 }
 
-// groupHandles returns false. The result makes no difference, because signalSession reaches only the leader's group.
+// groupHandles returns false. The result makes no difference, because only the leader's group is signalled.
 func groupHandles(int, syscall.Signal) bool { return false }
+
+// signalOrphanedGroups does nothing, because this platform cannot find the other groups.
+func signalOrphanedGroups(int, syscall.Signal) bool { return true }
 
 // otherGroupsRun returns false, because this platform cannot find the other groups.
 func otherGroupsRun(int) bool { return false }
