@@ -5,9 +5,10 @@ package dispatch
 //
 // Invariants:
 //
-//   - A planned take that has leased nothing only discards stale entries. The agent's node then plans again, with the
+//   - A planned take that begins with a stale entry only discards stale entries. The agent's node then plans again, with the
 //     corrected front. A run of stale entries thus costs one more plan, whatever its length.
-//   - Such a take costs its fleet and its priority no turn; see fronts_turns.go.
+//   - A task that is only withheld from the agent is skipped at once, or each would cost a round trip.
+//   - A take that discards costs its fleet and its priority no turn; see fronts_turns.go.
 //   - The first valid handle returns to the front of its queue. A shared queue cannot be read without taking from it,
 //     because its slots are not atomic and are reused.
 //   - An unplanned take skips all stale entries. A call falls back on it after maxPlans or maxLatePlans, so stale entries

@@ -196,3 +196,26 @@ func TestStaleHandlesOvertakeNoTask(t *testing.T) {
 		}
 	})
 }
+
+// The agent may not run the tasks that it has approved. Their handles are valid, so a leader passes them all at once.
+func TestWithheldTasksCostNoRoundTrip(t *testing.T) {
+	const latency = time.Millisecond
+	inLayout(t, nodetest.Options{Nodes: 3, Shards: 4, Latency: latency}, func(t *testing.T, q *queueOrder) {
+		effect := api.TaskSpec{FleetID: "approved", Guarantee: "exactly_once", Verify: []byte(`{"action":"check"}`)}
+		for _, id := range q.add(100, "withheld", effect) {
+			if _, err := q.Nodes[0].Approve(t.Context(), id, api.Judgement{By: "a"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		q.add(20, "go", api.TaskSpec{})
+		var leasing time.Duration
+		for range 10 {
+			began := time.Now()
+			q.Nodes[0].MustLease("a")
+			leasing += time.Since(began)
+		}
+		if trips := leasing / (2 * latency); trips > 30 {
+			t.Errorf("ten leases took %d round trips, want at most 30", trips)
+		}
+	})
+}
