@@ -22,7 +22,7 @@ type Store struct {
 	loops   sync.WaitGroup // ticker, marks writer
 
 	started   atomic.Bool
-	admin     sync.Mutex // held by Bootstrap, Start, Create, Drop and Close
+	admin     chanLock // held by Bootstrap, Start, Create, Drop and Close
 	watch     diskWatch
 	reached   peerPositions
 	receiving sync.Map      // shard → true while a snapshot for it is being received
@@ -36,6 +36,13 @@ type Store struct {
 	}
 }
 
+// chanLock is a mutex that may be held across an fsync of the log. A goroutine that waits for a sync.Mutex stops the
+// virtual time of a simulation, so a stalled fsync would never end.
+type chanLock chan struct{}
+
+func (l chanLock) Lock()   { l <- struct{}{} }
+func (l chanLock) Unlock() { <-l }
+
 // Open opens and validates the data in cfg.Dir. A fresh directory yields a store without shards.
 // Open fails if the data is corrupt, belongs to another raft ID, or has lost log entries that no
 // other node can supply.
@@ -44,7 +51,7 @@ func Open(cfg Config) (*Store, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, fmt.Errorf("raftstore: config: %w", err)
 	}
-	s := &Store{onFatal: cfg.OnFatal, quit: make(chan struct{}), failed: make(chan struct{}), watch: newDiskWatch()}
+	s := &Store{onFatal: cfg.OnFatal, quit: make(chan struct{}), failed: make(chan struct{}), watch: newDiskWatch(), admin: make(chanLock, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	err := s.guard(func() error {

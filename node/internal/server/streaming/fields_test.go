@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"reflect"
 	"testing"
 	"time"
@@ -91,7 +92,12 @@ func (w wholeWorker) Take(ctx context.Context, _ int) ([]api.Lease, error) {
 // protocol lacks.
 func TestEveryFieldCrosses(t *testing.T) {
 	f := &whole{fake: newFake(), specs: make(chan []api.TaskSpec, 1), leases: make(chan []api.Lease, 1)}
-	c, err := client.New(client.Config{URLs: []string{serve(t, f, Config{})}})
+	node := http.NewServeMux()
+	node.Handle("/", New(f, Config{}))
+	node.HandleFunc("/v1/cluster", func(w http.ResponseWriter, _ *http.Request) { // a customer needs this format
+		fmt.Fprintf(w, `{"format":{"current":%d}}`, api.CustomerFormat)
+	})
+	c, err := client.New(client.Config{URLs: []string{serveHandler(t, node)}})
 	if err != nil {
 		t.Fatal(err)
 	}
