@@ -27,6 +27,7 @@ async function startShop(c) {
     const message = (result) => JSON.stringify({ jsonrpc: "2.0", id, result });
     const reply = (result) => response.writeHead(200, { "content-type": "application/json" }).end(message(result));
     if (method === "initialize") return reply({ ...params, serverInfo: params.clientInfo });
+    if (method === "subscriptions/listen") return response.writeHead(200, { "content-type": "text/event-stream" }).write(": started\n\n");
     if (method === "tools/list") return reply({ tools: [] });
     if (method !== "tools/call") return response.writeHead(202).end();
     const { name } = params;
@@ -149,17 +150,94 @@ cases["a refusal does not reach the client's onerror"] = async (world) => {
   assert.equal((await resultOf(handle))[0], "refund");
 };
 
-async function startFloating({ app, name, dir, login }, c, hasBug) {
+/** Runs each job in the async context of the one before it, as p-queue 8 does. */
+function unboundQueue() {
+  const jobs = [];
+  const work = async () => {
+    for (; jobs.length > 0; jobs.shift()) await jobs[0]();
+  };
+  return (job) => new Promise((resolve, reject) => {
+    if (jobs.push(() => job().then(resolve, reject)) === 1) void work();
+  });
+}
+
+const catches = {
+  "returns a value": () => "lost",
+  "replaces the error": () => Promise.reject(new Error("lost")),
+  "saves a checkpoint": (t) => t.saveStepCheckpoint("lost"),
+  "starts a step": (t) => t.step("fallback", () => "lost"),
+  "calls a tool": (t, call) => call("notify"),
+  "begins with t.check": (t, call, effects) => effects.push(t.check()),
+};
+
+for (const [does, onError] of Object.entries(catches)) {
+  for (const tools of [["search", "refund", "ship"], ["refund", "search", "ship"]]) {
+    if (does === "calls a tool" && tools[0] === "refund") continue; // that call stays pending, and so do the jobs in its context
+    cases[`no job of ${tools} is lost on an unbound queue whose catch ${does}`] = async (world) => {
+      const effects = [];
+      const handle = await world.start((t, call) => {
+        const add = unboundQueue();
+        const run = (tool) => t.stepCheckpoint ?? add(() => call(tool)).catch(() => onError(t, call, effects));
+        return Promise.all(tools.map((tool) => t.step(tool, () => run(tool), { retries: 0 })));
+      });
+      await eventually(async () => assert.match((await handle.status()).error, /limit|paused|lost/));
+      await world.resume();
+      assert.deepEqual([await resultOf(handle), world.shop.calls, effects], [tools, tools, []]);
+      assert.deepEqual((await handle.steps()).map(({ name }) => name).sort(), tools.toSorted());
+    };
+  }
+}
+
+cases["a step beside an unbound queue is saved if the queue's steps throw the error"] = async (world) => {
+  let reports = 0;
+  const handle = await world.start((t, call) => {
+    const add = unboundQueue();
+    const unwound = Promise.withResolvers();
+    return Promise.all([
+      t.step("search", () => add(() => call("search"))),
+      t.step("refund", () => add(() => call("refund")).finally(unwound.resolve)),
+      t.step("report", () => unwound.promise.then(() => new Promise(setImmediate)).then(() => ++reports)),
+    ]);
+  });
+  await eventually(async () => assert.match((await handle.status()).error, /limit|paused/));
+  await world.resume();
+  assert.deepEqual(await resultOf(handle), ["search", "refund", 1]);
+};
+
+cases["an error that a cache has kept from an earlier attempt fails the step"] = async (world) => {
+  let cached;
+  const handle = await world.start((t, call) => t.step("refund", () => (cached ??= call("refund")), { retries: 0 }));
+  await world.refused();
+  await world.resume();
+  await assert.rejects(resultOf(handle), /the task is suspended/);
+};
+
+cases["an open subscription does not delay the error"] = async (world) => {
+  const unwound = Promise.withResolvers();
+  const handle = await world.start(async (t, call) => {
+    const { baseURL, fetch } = t.proxy(world.name);
+    const headers = { "content-type": "application/json", accept: "application/json, text/event-stream", "mcp-protocol-version": "2025-11-25" };
+    const body = JSON.stringify({ jsonrpc: "2.0", id: "listen", method: "subscriptions/listen", params: {} });
+    const response = await fetch(`${baseURL}/mcp`, { method: "POST", headers, body });
+    response.text().catch(() => {});
+    return Promise.all([t.step("refund", () => call("refund").finally(unwound.resolve)), t.step("sibling", () => unwound.promise)]);
+  });
+  await eventually(async () => assert.match((await handle.status()).error, /limit|paused/));
+  await world.resume();
+  assert.equal((await resultOf(handle))[0], "refund");
+};
+
+async function startFloating({ app, name, dir, login }, c, input) {
   const env = { HOME: dir, QUORATE_API: login.api, QUORATE_TOKEN: login.token, QUORATE_TLS_CA: login.ca };
   const script = fileURLToPath(new URL("proxy/floating-worker.mjs", import.meta.url));
   const worker = spawn(process.execPath, [script, name], { env, stdio: ["ignore", "ignore", "pipe"] });
   c.after(() => worker.kill("SIGKILL"));
   const ended = Promise.all([once(worker, "exit"), readText(worker.stderr)]).then(([[code], output]) => ({ code, output }));
-  return { worker, ended, handle: await app.remote(`refund:${name}`).submit({ hasBug }, { retries: 0 }) };
+  return { worker, ended, handle: await app.remote(`refund:${name}`).submit(input, { retries: 0 }) };
 }
 
-cases["a call that its step awaits later does not end the worker"] = async (world, c) => {
-  const { worker, ended, handle } = await startFloating(world, c, false);
+async function outlivesFloatingCall(world, c, input) {
+  const { worker, ended, handle } = await startFloating(world, c, input);
   const finish = async () => {
     await eventually(async () => assert.match((await handle.status()).error, /limit|paused/));
     await world.resume();
@@ -168,13 +246,19 @@ cases["a call that its step awaits later does not end the worker"] = async (worl
   assert.deepEqual(await Promise.race([ended, finish()]), ["refund", 0]);
   worker.kill("SIGKILL");
   assert.doesNotMatch((await ended).output, /Rejection/);
-};
+}
 
-cases["another unhandled rejection of the same turn ends the worker"] = async (world, c) => {
-  const { code, output } = await (await startFloating(world, c, true)).ended;
-  assert.equal(code, 1);
-  assert.match(output, /a bug of the program/);
-};
+for (const helper of ["direct", "logging", "wrapping"]) {
+  cases[`a ${helper} call that its step awaits later does not end the worker`] = (world, c) => outlivesFloatingCall(world, c, { helper });
+}
+
+for (const helper of ["direct", "logging"]) {
+  cases[`an unhandled rejection outside the step ends the worker during a ${helper} call`] = async (world, c) => {
+    const { code, output } = await (await startFloating(world, c, { helper, hasBug: true })).ended;
+    assert.equal(code, 1);
+    assert.match(output, /a bug of the program/);
+  };
+}
 
 test("a step that waits harms no other work", { concurrency: true, timeout: 240_000 }, async (c) => {
   const cluster = await startCluster(c);

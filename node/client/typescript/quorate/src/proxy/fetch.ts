@@ -20,6 +20,7 @@ import { noteWait, sessionEnded, waitHeader } from "./tool-waits.js";
 import { checkPathOf, noteRefusal } from "./wait-checks.js";
 
 const taskKeyFormat = 7; // the first ledger format whose nodes all accept task keys
+const endlessMethod = '"subscriptions/listen"'; // an MCP client reads its response in the background
 const keyHeaders = ["authorization", "x-api-key", "api-key", "x-goog-api-key", "private-token"];
 
 const plainToken = ({ headers }: Cluster): string => headers.Authorization?.slice("Bearer ".length) ?? "no-token"; // the clients require a key
@@ -95,17 +96,19 @@ async function callInTask(call: Call, frame: Frame, isCancelled: () => boolean):
   } catch (error) {
     if (!(error instanceof SuspendedError && call.request.headers.has("mcp-protocol-version"))) throw error;
     const isAbandoned = isCancelled() || call.signal.aborted; // the client would report the response as an error of its own
-    return isAbandoned ? new Promise(() => {}) : suspendedResponse(messageOf(call.body).id);
+    return isAbandoned ? new Promise(() => {}) : suspendedResponse(messageOf(call.body).id, error);
   }
 }
 
 async function sendOrRefuse(call: Call, frame: Frame, isCancelled: () => boolean): Promise<Response> {
   const { attempt } = frame;
   if (frame.parked) return refuseNewCall(frame, call.body);
+  if (attempt.journal?.parked.mayHaveCaught(frame)) return refuseCall(frame, call.body);
   attempt.proxyCallers.add(frame.prefix);
   const canWait = call.request.method === "POST" && attempt.releasable;
   const openCalls = canWait ? openCallsOf(attempt) : undefined;
-  const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry), openCalls);
+  const openBodies = call.body.includes(endlessMethod) ? undefined : openCalls;
+  const send = (): Promise<Response> => forward(call, attempt, new Scope(call.signal, attempt.held, frame.expiry), openBodies);
   const response = await (openCalls ? openCalls.track(sendUntilAdmitted(frame, call, isCancelled, send)) : send());
   if (!response) return refuseCall(frame, call.body);
   const wait = response.headers.get(waitHeader);

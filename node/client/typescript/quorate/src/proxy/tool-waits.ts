@@ -59,7 +59,8 @@ export async function awaitingTool(run: () => PromiseLike<unknown>): Promise<unk
 /** Throws if the code is past a suspension. It catches a refused call's error, or the one of an MCP client that
  * t.defer has closed. Other steps are not affected, because they must finish first. */
 export function throwIfSuspended(frame: Frame): void {
-  if (frame.awaitsTool || frame.attempt.journal?.waits.suspended) throw new SuspendedError();
+  const { journal } = frame.attempt;
+  if (journal?.parked.isStopped(frame) || journal?.waits.suspended) throw new SuspendedError();
 }
 
 function endAttempt(frame: Frame, settlement: Settlement): Promise<never> {

@@ -9,6 +9,8 @@
 // - The handler's own code gets no error, because its `finally` could close a client that running steps still need.
 // - A second tool call of a function that has caught that error stays pending, because a loop would otherwise repeat its
 //   unproxied calls. Once the function has ended, such a call is a job that it has left in a queue, and throws.
+// - A queue may run a step's job in the handler's frame, or in that of a function that has ended. Any open step may then
+//   have caught the error, so none is saved or continues, unless a step has since ended with that error.
 // - A waiting step never throws into the code around it, whose `catch` would take the wait for a failure. If that code is
 //   a step too, it may hold the lock of other steps. While those run, the waiting step is tried again in place, but only
 //   once the proxy has said that its wait is over.
@@ -16,7 +18,7 @@
 import { current, frameOf } from "../core/current.js";
 import { pause } from "../core/timers.js";
 import { openCallsOf } from "../proxy/open-calls.js";
-import { isSuspension, SuspendedError, turnForSuspension } from "../proxy/suspension.js";
+import { ignoreRejections, latestSuspension, SuspendedError, turnForSuspension } from "../proxy/suspension.js";
 import { hasCallsInFlight, hasRunTool } from "../proxy/tool-resends.js";
 import { waitCheckOf } from "../proxy/wait-checks.js";
 import { release, type Settlement } from "../tasks/outcome.js";
@@ -37,13 +39,15 @@ const following = (): Settlement => release("another call of the task waits for 
 const isHandlersOwn = (frame: Frame): boolean => !frame.parent && current.getStore() === frame;
 
 /** Returns whether a try's outcome is discarded. A queue may run the step's call in another frame, and then only the error tells. */
-export function mustWait({ parked, attempt }: Frame, thrown: unknown): boolean {
-  return parked > 0 || (attempt.releasable && isSuspension(thrown));
+export function mustWait(inner: Frame, thrown: unknown): boolean {
+  const { parked } = inner.journal;
+  parked.noteThrown(thrown);
+  return parked.isStopped(inner) || inner.parked > 0 || (inner.attempt.releasable && parked.isSuspension(thrown));
 }
 
 export function callerAwaitsTool(): boolean {
   const caller = current.getStore();
-  return caller !== undefined && frameOf(caller).awaitsTool;
+  return caller?.attempt.journal?.parked.isStopped(frameOf(caller)) ?? false;
 }
 
 export class ParkedSteps {
@@ -51,6 +55,10 @@ export class ParkedSteps {
   private readonly rejections = new Map<Frame, number>();
   /** Resolved when the frame's function has ended. */
   private readonly unwindings = new Map<Frame, { promise: Promise<void>; resolve(): void }>();
+  private readonly unwound = new Set<Frame>();
+  /** By the error's number, the tries that may have got the error of a call whose step is unknown. */
+  private readonly possibleReceivers = new Map<number | undefined, Set<Frame>>();
+  private readonly earlierSuspensions = latestSuspension();
 
   constructor(private readonly journal: Journal) {}
 
@@ -60,6 +68,26 @@ export class ParkedSteps {
 
   endTry(inner: Frame): void {
     this.openTries.delete(inner);
+  }
+
+  /** An error from before this attempt is an ordinary failure. A cache that has kept it would otherwise end every attempt. */
+  isSuspension(thrown: unknown): boolean {
+    return (SuspendedError.numberOf(thrown) ?? 0) > this.earlierSuspensions;
+  }
+
+  /** A try that ends with an error was its receiver, so the other tries may continue. */
+  noteThrown(thrown: unknown): void {
+    this.possibleReceivers.delete(SuspendedError.numberOf(thrown));
+  }
+
+  mayHaveCaught(frame: Frame): boolean {
+    return [...this.possibleReceivers.values()].some((tries) => tries.has(frame));
+  }
+
+  /** Returns whether the frame's code must wait for the next attempt. It first stops code that may have caught an error. */
+  isStopped(frame: Frame): boolean {
+    if (this.mayHaveCaught(frame)) this.stop(frame);
+    return frame.awaitsTool;
   }
 
   /** Makes the frame's code wait for the next attempt. The default is for code that only follows another call's wait. */
@@ -80,8 +108,12 @@ export class ParkedSteps {
       await turnForSuspension(); // by then, the last call's function has returned or begun its next call
     } while (!openCalls.isEmpty);
     const mayBlock = (isToolCall && frame.parent !== undefined) || this.runsOutside(frame.parent && frame);
-    if (mayBlock) throw new SuspendedError();
-    return pending();
+    if (!mayBlock) return pending();
+    const error = new SuspendedError();
+    const isStepUnknown = !frame.parent || this.unwound.has(frame);
+    if (isStepUnknown) this.possibleReceivers.set(SuspendedError.numberOf(error), new Set(this.openTries));
+    else if (!frame.closed) ignoreRejections(frame, this.unwindingOf(frame).promise);
+    throw error;
   }
 
   /** Returns the outcome of a call that is not sent, because a step inside the frame or another of its calls waits. */
@@ -107,6 +139,7 @@ export class ParkedSteps {
   /** Takes the place of a try whose function has unwound. Resolves if the step must be tried again in this attempt. */
   afterUnwinding(inner: Frame, canRepeat = true): Promise<void> {
     this.stop(inner);
+    this.unwound.add(inner);
     this.unwindingOf(inner).resolve();
     return canRepeat ? this.untilWaitIsOver(inner, waitCheckOf(inner)) : pending();
   }

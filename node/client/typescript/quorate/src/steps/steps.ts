@@ -144,7 +144,7 @@ async function execute<T>(frame: Frame, name: string, tries: Tries, work: Work<T
       let value: T;
       try {
         value = await runTry(inner, work.compute, tries.timeoutMs, work.kind);
-        if (inner.parked) throw new SuspendedError();
+        if (mustWait(inner, undefined)) throw new SuspendedError();
         inner.checkResult?.(value);
       } catch (thrown) {
         if (mustWait(inner, thrown)) {

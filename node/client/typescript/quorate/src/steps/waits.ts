@@ -77,7 +77,7 @@ export class Waits {
    * It refuses the operation of a step that waits for a tool. */
   boundary(frame: Frame, computes: boolean): Promise<never> | undefined {
     const { draining, isEffect, releasable } = this.journal.attempt;
-    if (frame.parent && frame.awaitsTool) return this.journal.parked.refuseAgain(frame, false);
+    if (frame.parent && this.journal.parked.isStopped(frame)) return this.journal.parked.refuseAgain(frame, false);
     if (frame.parent || isEffect || !(this.ending || (draining && computes && releasable))) return undefined;
     return this.park(frame, release("the agent is stopping", 0));
   }

@@ -109,7 +109,7 @@ export function contextOf(root: Frame): Context {
 
 /** Takes the place of an operation by code that has caught a tool's wait. A checkpoint, for example, would skip the refused call. */
 function refusal(frame: Frame): Promise<never> | undefined {
-  return frame.awaitsTool ? frame.journal.parked.refuseAgain(frame, false) : undefined;
+  return frame.attempt.journal?.parked.isStopped(frame) ? frame.journal.parked.refuseAgain(frame, false) : undefined;
 }
 
 /** Returns the stop signal, and records that the handler has it. */

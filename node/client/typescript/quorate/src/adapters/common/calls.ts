@@ -154,7 +154,7 @@ export async function perform(frame: Frame, step: string, policy: Policy, call: 
 
 /** Remembers a failure, which is saved if the code goes past it. */
 export function noteFailure(frame: Frame, failed: Failed): void {
-  if (frame.awaitsTool) return; // the next attempt makes the call
+  if (frame.journal.parked.isStopped(frame)) return; // the next attempt makes the call
   failures.set(frame, [...(failures.get(frame) ?? []), failed]);
   const { attempt, journal } = frame;
   if (!attempt.protocol3 || attempt.isEffect) return;

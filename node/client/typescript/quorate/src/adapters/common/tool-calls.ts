@@ -81,7 +81,7 @@ export async function callTool(root: Frame, call: ToolCall, run: () => PromiseLi
     await replayFailedTry(frame, step, 1, state);
     return await perform(frame, step, policyOf(frame, step, call, state), () => awaitingTool(() => state.record(run)));
   } catch (error) {
-    if (error instanceof SuspendedError) return await pending(); // the framework would hand it to the model
+    if (error instanceof SuspendedError && journal.parked.isSuspension(error)) return await pending(); // the framework would hand it to the model
     const isAboutTask = journal.fatal || attempt.reason() || error instanceof ReleaseError;
     if (isAboutTask && (call.caught || call.substitute?.())) return await endAttempt(frame, error);
     const isOutcome = call.caught && journal.get(step);

@@ -42,7 +42,7 @@ export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Pr
   await state.takeTurn();
   const output = await runThroughOutage(frame, call, state, run).finally(() => state.endTurn());
   await frame.journal.ready(); // a stop is not the tool's result
-  if (frame.awaitsTool) throw new SuspendedError(); // nor is a wait
+  if (frame.journal.parked.isStopped(frame)) throw new SuspendedError(); // nor is a wait
   // The changes are part of the value, because the finished agent's step restores them itself.
   if (!earlier && frame.stepCount === stepCount) await save(frame, name, { result: { output, changes: state.changes } }, undefined, 0, state.changes.length > 0);
   return output;
