@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -148,5 +149,36 @@ func TestRetryIgnoresItsKeyBeforeFormat8(t *testing.T) {
 		h.fail("no")
 		c.ExpectCode("bad_state", nodetest.Err(losingClient(c, func() {}).Retry(t.Context(), h.TaskID)))
 		expect(t, "the state", c.Task(h.TaskID).State, "ready")
+	})
+}
+
+// The command of an interrupted request may be applied at any moment of its repetition, as after a change of leader.
+func TestRepeatedRetryFinishesOneThatArrivesMeanwhile(t *testing.T) {
+	const latency = time.Millisecond
+	nodetest.Run(t, nodetest.Options{Shards: 1, Latency: latency}, func(t *testing.T, c *nodetest.Cluster) {
+		for delay := time.Duration(0); delay < 10*latency; delay += latency / 2 {
+			h := start(c)
+			inner := h.enter("order", "1")
+			inner.fail("no")
+			h.await("order")
+			h.fail("no")
+			id := must(ledger.ParseTaskID(inner.TaskID))(t)
+			sum := sha256.Sum256([]byte(inner.TaskID + ` "k" "" false`))
+			request := ledgertask.RetryRequest{Key: binary.BigEndian.Uint64(sum[:]), Next: must(ledger.ParseTaskID(h.TaskID))(t), ForChild: true}
+			command := &ledgertask.RetryOnce{ID: id, Request: request, Command: &ledgertask.Retry{ID: id}}
+			leader := c.Leader(1).Router()
+			var first sync.WaitGroup
+			first.Go(func() {
+				time.Sleep(delay)
+				leader.Do(t.Context(), id.Shard(), []ledger.Command{command})
+			})
+			status, _ := c.Follower(1).Fetch("POST", "/v1/tasks/"+inner.TaskID+"/retry", c.AdminToken, "{}", "Idempotency-Key", "k")
+			first.Wait()
+			expect(t, "the status", status, http.StatusOK)
+			expect(t, fmt.Sprint("the workflow after a delay of ", delay), c.Task(h.TaskID).State, "ready")
+			for _, id := range []string{h.TaskID, inner.TaskID} {
+				_, _ = c.Admin.Cancel(t.Context(), id, "") // the workflow's cancellation may have ended the child
+			}
+		}
 	})
 }

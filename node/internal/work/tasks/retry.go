@@ -34,15 +34,24 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 		return api.Task{}, err
 	}
 	call := n.newRetryCall(tid, by, choice)
+	if n.FormatOf(spec.ControlShard) < ledger.Format5 {
+		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
+	}
+	// The task is read before the lookup. Otherwise, it could show the retry of a delayed attempt of this request, which
+	// the lookup has missed, and nobody would retry its workflow.
+	seen, err := n.readTask(ctx, tid)
+	if err != nil {
+		return seen, err
+	}
 	if call.key == 0 || choice.key == "" {
-		return n.decideRetry(ctx, call, choice)
+		return n.decideRetry(ctx, seen, call, choice)
 	}
 	first, err := n.earlierRetry(ctx, call)
 	if err != nil {
 		return api.Task{}, err
 	}
 	if first.Key == 0 {
-		t, refusal := n.decideRetry(ctx, call, choice)
+		t, refusal := n.decideRetry(ctx, seen, call, choice)
 		if refusal == nil || problem.From(refusal).Retry != api.RetryNo {
 			return t, refusal
 		}
@@ -54,15 +63,8 @@ func (n *Tasks) Retry(ctx context.Context, id string, choice RetryChoice) (api.T
 	return n.finishRetry(ctx, call, first)
 }
 
-func (n *Tasks) decideRetry(ctx context.Context, call retryCall, choice RetryChoice) (api.Task, error) {
+func (n *Tasks) decideRetry(ctx context.Context, t api.Task, call retryCall, choice RetryChoice) (api.Task, error) {
 	tid := call.id
-	if n.FormatOf(spec.ControlShard) < ledger.Format5 {
-		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
-	}
-	t, err := n.readTask(ctx, tid)
-	if err != nil {
-		return t, err
-	}
 	if IsToolCall(&t) && t.IdempotencyKey == "" { // no later call can find it
 		return api.Task{}, errToolCallRetry(tid, &t)
 	}
