@@ -30,17 +30,8 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 	var ids []shard.TaskID
 	now, ledgerTime := int64(1_000_000), int64(0)
 	newer := newerCommands{r: r}
-	// A restore starts its entry, because only this test checkpoints within one.
-	restoreAt := (n + n/8) / commandsPerEntry * commandsPerEntry
-	pick := func() shard.TaskID {
-		if len(ids) == 0 || r.IntN(50) == 0 {
-			return shard.NewTaskID(1, now, r.Uint64())
-		}
-		if r.IntN(4) > 0 {
-			return ids[max(0, len(ids)-1-r.IntN(20))]
-		}
-		return ids[r.IntN(len(ids))]
-	}
+	restoreAt := (n + n/8) / commandsPerEntry * commandsPerEntry // it starts its entry: only this test checkpoints within one
+	pick := func() shard.TaskID { return pickTask(r, ids, now) }
 	for i := range n + n/4 {
 		if now += r.Int64N(300); r.IntN(20) == 0 {
 			now -= 1000 // a proposer whose clock is behind
@@ -49,20 +40,7 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 		agent, epoch := fmt.Sprintf("w%d", r.IntN(3)), uint64(r.IntN(6))
 		switch k := r.IntN(26); k {
 		case 0, 1, 2, 3:
-			s := testSpec()
-			s.Fleet, s.Action, s.Priority = fmt.Sprintf("f%d", r.IntN(2)), []string{"vet", "lint"}[r.IntN(2)], Priority(r.IntN(5))
-			s.Guarantee = []shard.Guarantee{shard.AtLeastOnce, shard.AtLeastOnce, shard.BestEffort, shard.ExactlyOnce}[r.IntN(4)]
-			s.Session = []string{"", "s1"}[r.IntN(2)]
-			s.Retry.MaxRetries, s.Retry.InitialDelayMillis = uint32(r.IntN(3)), r.Int64N(3)*200
-			if r.IntN(2) == 0 {
-				s.Key = fmt.Sprintf("k%d", r.IntN(n/8+1))
-			}
-			if r.IntN(3) == 0 {
-				s.DeadlineMillis = now + r.Int64N(3000) - 100
-			}
-			if r.IntN(3) == 0 {
-				s.NotBeforeMillis = now + r.Int64N(1000)
-			}
+			s := randomLogSpec(r, n, now)
 			id := shard.NewTaskID(1, now-r.Int64N(2000), r.Uint64())
 			if r.IntN(10) == 0 && len(ids) > 0 {
 				id = ids[r.IntN(len(ids))]
@@ -110,6 +88,36 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 		at = append(at, shard.At{Index: uint64(i/commandsPerEntry + 1), Term: newer.term(), TimeMillis: now})
 	}
 	return log, at
+}
+
+// pickTask usually returns a recent task, and sometimes an old or unknown one.
+func pickTask(r *rand.Rand, ids []shard.TaskID, now int64) shard.TaskID {
+	if len(ids) == 0 || r.IntN(50) == 0 {
+		return shard.NewTaskID(1, now, r.Uint64())
+	}
+	if r.IntN(4) > 0 {
+		return ids[max(0, len(ids)-1-r.IntN(20))]
+	}
+	return ids[r.IntN(len(ids))]
+}
+
+// randomLogSpec returns a task for a log of n commands.
+func randomLogSpec(r *rand.Rand, n int, now int64) Spec {
+	s := testSpec()
+	s.Fleet, s.Action, s.Priority = fmt.Sprintf("f%d", r.IntN(2)), []string{"vet", "lint"}[r.IntN(2)], Priority(r.IntN(5))
+	s.Guarantee = []shard.Guarantee{shard.AtLeastOnce, shard.AtLeastOnce, shard.BestEffort, shard.ExactlyOnce}[r.IntN(4)]
+	s.Session = []string{"", "s1"}[r.IntN(2)]
+	s.Retry.MaxRetries, s.Retry.InitialDelayMillis = uint32(r.IntN(3)), r.Int64N(3)*200
+	if r.IntN(2) == 0 {
+		s.Key = fmt.Sprintf("k%d", r.IntN(n/8+1))
+	}
+	if r.IntN(3) == 0 {
+		s.DeadlineMillis = now + r.Int64N(3000) - 100
+	}
+	if r.IntN(3) == 0 {
+		s.NotBeforeMillis = now + r.Int64N(1000)
+	}
+	return s
 }
 
 // withCustomer gives most commands that create or find a task one of two customers. c is at position i of n.

@@ -16,7 +16,8 @@ func (s *scenario) heldFormat() {
 		for feature, request := range requests {
 			senders.Go(func() {
 				defer s.recoverAbort()
-				if code := s.sendPlain(request).code; s.load.cfg.FormatHeld() {
+				code := s.sendPlain(request).code
+				if s.load.cfg.FormatHeld() {
 					s.expect(feature+" under a held format", code, upgradeNotFinished)
 				}
 			})

@@ -15,7 +15,7 @@ import (
 func stopScript(t *testing.T, shell, script, tool string, grace time.Duration) string {
 	t.Helper()
 	if _, err := exec.LookPath(shell); err != nil {
-		t.Skip(err)
+		t.Skip(err) // needs bash, dash or python3
 	}
 	dir := t.TempDir()
 	up := openFifo(t, filepath.Join(dir, "up"))

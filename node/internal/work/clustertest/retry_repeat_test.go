@@ -169,7 +169,7 @@ func TestRepeatedRetryFinishesOneThatArrivesMeanwhile(t *testing.T) {
 			leader := c.Leader(1).Router()
 			var first sync.WaitGroup
 			first.Go(func() {
-				time.Sleep(delay)
+				time.Sleep(delay) // in virtual time, to hit each moment of the request
 				leader.Do(t.Context(), id.Shard(), []ledger.Command{command})
 			})
 			status, _ := c.Follower(1).Fetch("POST", "/v1/tasks/"+inner.TaskID+"/retry", c.AdminToken, "{}", "Idempotency-Key", "k")
