@@ -88,8 +88,6 @@ type (
 	SiteBatch = crossing.Batch
 	// SiteEnd is one of the two clusters of a [SiteLoad].
 	SiteEnd = crossing.End
-	// SiteDirection is the way that a [SiteBatch] crosses the link.
-	SiteDirection = crossing.Direction
 )
 
 // The directions of a [SiteBatch].

@@ -115,9 +115,6 @@ func (j *job) allowedStates() []string {
 	return states
 }
 
-// Verifications returns how often the load's verifiers have run.
-func (l *Load) Verifications() int { return Count(l).Verifications }
-
 // Totals counts the tasks of loads.
 type Totals struct {
 	Tasks         int `json:"tasks"` // includes effects

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/node/api"
@@ -100,6 +101,10 @@ type Batch struct {
 	// Want is the state in which the tasks must end. If it is not "completed", they must not run. By default they
 	// complete, unless they are cancelled or have a deadline.
 	Want string
+	// Lost submits the direction's earlier tasks again instead of new ones, because a restore of their origin has lost them.
+	Lost bool
+	// Verifications counts the runs of the effects' verifiers, unless it is nil.
+	Verifications *atomic.Int64
 }
 
 // input is the input of every task.
@@ -110,6 +115,9 @@ type input struct {
 
 // Submit submits a batch, and returns its keys. It repeats the request until it is acknowledged or ctx ends.
 func (l *Load) Submit(ctx context.Context, b Batch) (keys []string, _ error) {
+	if b.Lost {
+		return nil, l.resubmit(ctx, b.Direction)
+	}
 	var specs []api.TaskSpec
 	for i := range b.Ordinary + b.Effects {
 		spec := l.add(b, i >= b.Ordinary)
@@ -119,8 +127,7 @@ func (l *Load) Submit(ctx context.Context, b Batch) (keys []string, _ error) {
 	return keys, l.submit(ctx, b.Direction, specs)
 }
 
-// Resubmit submits the tasks of a direction again, because a restore of their origin has lost them.
-func (l *Load) Resubmit(ctx context.Context, d Direction) error {
+func (l *Load) resubmit(ctx context.Context, d Direction) error {
 	l.Forget(d)
 	var specs []api.TaskSpec
 	for _, j := range l.unfinished(d) {

@@ -94,6 +94,9 @@ func (l *Load) verify(key string) any {
 		return false
 	}
 	j.verified++
+	if j.Verifications != nil {
+		j.Verifications.Add(1)
+	}
 	if len(j.runs) == 0 {
 		return false
 	}

@@ -5,6 +5,7 @@ package nodetest_test
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/chaos"
@@ -64,7 +65,8 @@ func (s *siteSimulation) cancelDuringOutage() {
 	ctx := s.t.Context()
 	load := chaos.NewSiteLoad("unwanted", s.hub, s.site)
 	var keys []string
-	for _, d := range []chaos.SiteDirection{chaos.SiteDown, chaos.SiteUp} {
+	for _, batch := range []chaos.SiteBatch{{Direction: chaos.SiteDown}, {Direction: chaos.SiteUp}} {
+		d := batch.Direction
 		origin := []*chaos.SiteEnd{s.hub, s.site}[d]
 		minute := time.Minute.Milliseconds()
 		s.must(nodetest.Err(origin.Client.SetRetention(ctx, api.Retention{FleetID: origin.Fleet, TasksMillis: minute, KeysMillis: minute})))
@@ -88,22 +90,22 @@ func (s *siteSimulation) cancelDuringOutage() {
 // has the answers for their verifiers.
 func (s *siteSimulation) restoreSite() {
 	ctx := s.t.Context()
-	effects := chaos.SiteBatch{Direction: chaos.SiteUp, Effects: 3}
+	var lostVerifications, freshVerifications atomic.Int64
 	lost := chaos.NewSiteLoad("lost", s.hub, s.site)
 	fresh := chaos.NewSiteLoad("fresh", s.hub, s.site)
 	defer lost.Work(ctx)()
 	defer fresh.Work(ctx)()
 	backup := s.device.Backup()
-	s.must(nodetest.Err(lost.Submit(ctx, effects)))
+	s.must(nodetest.Err(lost.Submit(ctx, chaos.SiteBatch{Direction: chaos.SiteUp, Effects: 3, Verifications: &lostVerifications})))
 	s.endLoads(lost)
 	logf("the site is restored")
 	s.device.Restore(node.RestoreConfig{Backup: backup})
-	s.must(lost.Resubmit(ctx, chaos.SiteUp))
-	s.must(nodetest.Err(fresh.Submit(ctx, effects)))
+	s.must(nodetest.Err(lost.Submit(ctx, chaos.SiteBatch{Direction: chaos.SiteUp, Lost: true})))
+	s.must(nodetest.Err(fresh.Submit(ctx, chaos.SiteBatch{Direction: chaos.SiteUp, Effects: 3, Verifications: &freshVerifications})))
 	s.endLoads(lost, fresh)
-	s.expectAtMost("recall", "the verifiers' runs for effects that the hub has completed", lost.Verifications(), 0)
+	s.expectAtMost("recall", "the verifiers' runs for effects that the hub has completed", int(lostVerifications.Load()), 0)
 	if !s.grown { // a node that lacks a shard cannot tell that the hub has never lost history
-		s.expectAtMost("recall", "the verifiers' runs for effects that the hub lacks", fresh.Verifications(), 0)
+		s.expectAtMost("recall", "the verifiers' runs for effects that the hub lacks", int(freshVerifications.Load()), 0)
 	}
 	s.device.VerifyLedgers()
 }
