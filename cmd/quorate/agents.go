@@ -80,7 +80,7 @@ QUORATE_TASK_KEY is the task API key for the credential proxy; see "quorate help
 
 Output that is not JSON is stored as a JSON string, with invalid UTF-8 replaced by U+FFFD. It can be UTF-8 or UTF-16, with or without a byte-order mark; JSON in any other encoding fails the task. "task output" prints the original bytes.
 
-When the command exits, its process group is killed. A stop sends SIGTERM to the group, and to other groups unless a process of the group handles it. After --grace, or if the agent dies, all are killed. On macOS, only the group is signalled. If the command or its interpreter is missing, the agent exits at startup with code 2.
+When the command exits, its process group is killed. A stop sends SIGTERM to the group, and if that has no handler, to other groups. After --grace, or if the agent dies, all are killed. On macOS, only the group is signalled. If the command or its interpreter is missing, the agent exits at startup with code 2.
 
 Unacknowledged outcomes are kept in quorate/agents below $STATE_DIRECTORY, $XDG_STATE_HOME or ~/.local/state, readable only by the user. If that is not writable, the agent warns and uses memory.`
 }
