@@ -50,7 +50,7 @@ func purge(t *ops.Table, ctx context.Context, name string) (out api.ObjectList, 
 	if err := s.fleets.LeavePools(ctx, name); err != nil {
 		return out, err
 	}
-	return out, s.fleets.Remove(ctx, name)
+	return out, s.explainConflict(ctx, name, s.fleets.Remove(ctx, name))
 }
 
 // disableForPurge disables a fleet if it can be purged, and otherwise leaves it as it was.
@@ -120,9 +120,22 @@ func (s *Service) purgeControlRows(ctx context.Context, name string) error {
 	for _, end := range ends[1:] {
 		c.LastRecords = append(c.LastRecords, end.Seq)
 	}
-	return s.r.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
+	err = s.r.CommitControl(ctx, c, func(o ledger.Outcome) *api.Error {
 		return problem.RefusedResource(control.ResourceID{Kind: control.FleetResource, Fleet: name, Name: name}, o)
 	})
+	return s.explainConflict(ctx, name, err)
+}
+
+// explainConflict replaces a conflict on a fleet's record with "not found" if another purge has removed the fleet. That
+// may be an earlier attempt of the same request.
+func (s *Service) explainConflict(ctx context.Context, name string, err error) error {
+	if err == nil || problem.From(err).Code != "revision_conflict" {
+		return err
+	}
+	if _, missing := s.fleets.Get(ctx, name); missing != nil && problem.From(missing).Status == http.StatusNotFound {
+		return missing
+	}
+	return err
 }
 
 // deleteResource deletes a resource of any kind, even one that only a later release knows.
