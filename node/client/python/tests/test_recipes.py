@@ -120,7 +120,7 @@ class InvalidSignal(harness.OnCluster):
         self.start(self.task("order", lambda t: [await_payment(t).cents, t.signal("ship")]))
         self.flow.signal("paid", "ping")
         self.flow.signal("paid", {"cents": 5})
-        self.waits_for("ship")
+        self.waits_for("ship#1")
         self.deploy()
         self.flow.signal("ship", "now")
         self.assertEqual(self.outcome(), [5, "now"])
