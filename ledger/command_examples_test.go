@@ -281,6 +281,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.RetryOnce{ID: id, Request: task.RetryRequest{Key: 300, Next: NewTaskID(3, 1000, 9), ForChild: true, OnlyNext: true}, Command: &Retry{ID: id, By: "ann"}},
 		&task.WithOutputPatch{Patch: "AAAA", Command: &task.Complete{ID: NewTaskID(3, 1000, 9), Agent: "ann", Epoch: 7, Result: []byte("1")}},
 		&task.EndVerificationPeriod{LostUntilMillis: 1_790_000_000_000, By: "ann"},
+		&task.FencePurge{Fleet: "web", NewestMillis: 1_790_000_000_000},
 		&task.CallbackSignal{ID: id, Step: "encode/!callback", First: 300, Name: "encode@0123456789abcdef", Key: "k", Value: []byte(`1`)},
 		&task.EndBackoff{ID: id, Epoch: 7, By: "ann"},
 		&task.RecordRequests{Claim: by, Requests: []string{"a=1", "b=2"}},

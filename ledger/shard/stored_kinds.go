@@ -135,6 +135,7 @@ var StoredKinds = []StoredKind{
 	wholeShardRow("P", "early_deletion_count"),
 	wholeShardRow("Q", "lost_key_mark"),
 	wholeShardRow("S", "shard_fence"),
+	wholeShardRow("U", "purge_fence"),
 
 	fleetRow("t", "token", PurgeObject),
 	fleetRow("s", "credential", PurgeObject),

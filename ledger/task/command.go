@@ -147,6 +147,7 @@ var commands = [256]commandInfo{
 
 	// The purge of a fleet
 	248: onTasks[PurgeTaskRows](shard.Format6),
+	111: onTasks[FencePurge](shard.Format9),
 
 	// Lost history
 	104: onTasks[Reconcile](shard.Format4),

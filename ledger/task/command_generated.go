@@ -1487,6 +1487,23 @@ func (c *PurgeTaskRows) read(r *wire.Reader) {
 	c.By = r.Str()
 }
 
+const kindFencePurge wire.Kind = 111
+
+func (*FencePurge) CommandKind() wire.Kind { return kindFencePurge }
+
+// Append implements Command.
+func (c *FencePurge) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = wire.AppendString(dst, c.Fleet)
+	dst = wire.AppendInt(dst, c.NewestMillis)
+	return dst
+}
+
+func (c *FencePurge) read(r *wire.Reader) {
+	c.Fleet = r.Str()
+	c.NewestMillis = r.Int()
+}
+
 const kindReconcile wire.Kind = 104
 
 func (*Reconcile) CommandKind() wire.Kind { return kindReconcile }

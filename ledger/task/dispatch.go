@@ -198,7 +198,7 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 
 	// Child tasks
 	case *Spawn:
-		return t.spawn(c)
+		return t.receiveSpawn(c)
 	case *ChildReport:
 		return t.childReport(c, nil, [16]byte{})
 	case *TakeClasses:
@@ -311,6 +311,8 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 		return t.eraseCopies(c)
 	case *PurgeTaskRows:
 		return t.purgeRows(c)
+	case *FencePurge:
+		return t.fencePurge(c)
 
 	// Shard maintenance
 	case *Ack:

@@ -61,3 +61,47 @@ func TestRepairCountsKeysThatLeaveNoTrace(t *testing.T) {
 	w.equal("lost rows", fix.LostRows, "map[key_state:8]")
 	w.equal("lost rows in the next repair", loadRepaired(t, s, cold, fix.Meta).LostRows, "map[]")
 }
+
+func TestPurgeFenceSurvivesARestartAndExpires(t *testing.T) {
+	p := newReplica(t)
+	now := int64(1_790_000_000_000)
+	var index uint64
+	apply := func(want shard.Code, c shard.Command) {
+		t.Helper()
+		index++
+		if o, _ := p.s.Apply(shard.At{Index: index, Term: 1, TimeMillis: now}, c.Append(nil), nil); o.Code != want {
+			t.Fatalf("%T has the outcome %+v, want %v", c, o, want)
+		}
+	}
+	spawn := func(fleet string, parentMillis int64) *Spawn {
+		spec := testSpec()
+		spec.Fleet = fleet
+		child := submitOf(shard.NewTaskID(1, parentMillis, uint64(len(fleet))), spec)
+		return &Spawn{StepRef: StepRef{shard.NewTaskID(2, parentMillis, 1), "child", 1}, Task: child.Append(nil)}
+	}
+	fence := &FencePurge{Fleet: "shop", NewestMillis: now}
+	apply(shard.UpgradeNotFinished, fence)
+	apply(shard.OK, &shard.AuditFormat{Version: shard.AuditFormatNow})
+	apply(shard.OK, &shard.Format{Version: shard.Format9})
+	apply(shard.Invalid, &FencePurge{})
+	apply(shard.OK, fence)
+	apply(shard.OK, &FencePurge{Fleet: "shop", NewestMillis: now - 5})
+	apply(shard.OK, &FencePurge{Fleet: "another", NewestMillis: now - 5})
+	puts, deletes, meta := p.s.Freeze()
+	p.cold.Write(puts, deletes)
+	if err := p.s.Restore(meta); err != nil {
+		t.Fatal(err)
+	}
+
+	late := spawn("shop", now)
+	apply(shard.OK, spawn("neighbor", now))
+	apply(shard.OK, spawn("shop", now+1))
+	now += PurgeFenceMillis - 1
+	apply(shard.NotDue, late)
+	now++
+	apply(shard.OK, late)
+	apply(shard.OK, fence)
+	if len(p.s.purgeFences) != 1 {
+		t.Errorf("the shard keeps %d fences, want only the new one", len(p.s.purgeFences))
+	}
+}

@@ -66,6 +66,7 @@ func (g *newerCommands) newScript(now int64, pick func() shard.TaskID) []shard.C
 		&MarkSessionGap{IDs: []shard.TaskID{id, pick()}},
 		&AdoptCopy{ID: id, Fleet: spec.Fleet, Key: spec.Key, Original: fmt.Sprint("original-", r.IntN(3)), History: "h"},
 		&SupersedeCopy{ID: id, Fleet: spec.Fleet, Key: spec.Key},
+		&FencePurge{Fleet: spec.Fleet, NewestMillis: now},
 	}
 	if g.restoredAt != 0 && r.IntN(4) == 0 {
 		script = append(script, &EndVerificationPeriod{LostUntilMillis: g.restoredAt, By: "someone"})
@@ -88,7 +89,7 @@ func TestRandomLogAppliesNewerCommands(t *testing.T) {
 		}
 	}
 	for _, c := range []shard.Command{&shard.ClusterRestored{}, &EndVerificationPeriod{}, &SetRevision{}, &CallbackSignal{},
-		&WithOutputPatch{}, &RetryOnce{}, &MarkSessionGap{}, &AdoptCopy{}, &SupersedeCopy{}, &SagaForCustomer{}} {
+		&WithOutputPatch{}, &RetryOnce{}, &MarkSessionGap{}, &AdoptCopy{}, &SupersedeCopy{}, &SagaForCustomer{}, &FencePurge{}} {
 		if !applied[fmt.Sprintf("%T", c)] {
 			t.Errorf("no %T changed the state", c)
 		}

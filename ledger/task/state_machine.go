@@ -99,6 +99,7 @@ type Tasks struct {
 	losses     journal.Losses // of this shard
 
 	generations shard.Generations // see Fence
+	purgeFences []purgeFence
 
 	promises promises
 
@@ -145,7 +146,7 @@ func (t *Tasks) reset() {
 	t.pins, t.schedules, t.changed, t.changes = pinTable{}, scheduleTable{}, nil, 0
 	t.pending, t.waiting = nil, waitingIndex{}
 	t.stepChanges, t.restoredAt, t.losses, t.notes = nil, 0, nil, noteCount{}
-	t.lostKeys, t.generations = nil, nil
+	t.lostKeys, t.generations, t.purgeFences = nil, nil, nil
 	t.keyChanges = nil
 	t.promises = promises{}
 	t.stubs, t.cache, t.writing, t.lazyFloor = stubIndex{runStubs: cmp.Or(t.low.maxStubRun, maxStubRun)}, taskCache{}, false, lazyFloor{}

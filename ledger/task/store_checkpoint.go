@@ -207,7 +207,7 @@ func (t *Tasks) restore(meta []byte, useStubRows bool) error {
 	if err := t.restoreUnfinished(useStubRows); err != nil {
 		return err
 	}
-	if err := cmp.Or(t.restoreKeys(), t.loadLosses(), t.loadLostKeys(), t.loadFence(), t.loadNoteCount()); err != nil {
+	if err := cmp.Or(t.restoreKeys(), t.loadLosses(), t.loadLostKeys(), t.loadFence(), t.loadPurgeFences(), t.loadNoteCount()); err != nil {
 		return err
 	}
 	if !t.stored.known {

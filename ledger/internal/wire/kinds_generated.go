@@ -105,6 +105,7 @@ var Kinds = [256]KindInfo{
 	107: {"Fence", OwnerTask, 4},
 	109: {"EndVerificationPeriod", OwnerTask, 9},
 	110: {"ClusterRestored", OwnerShard, 1},
+	111: {"FencePurge", OwnerTask, 9},
 	112: {"TokenPut", OwnerControl, 2},
 	113: {"TokenRemove", OwnerControl, 2},
 	114: {"RekeyBegin", OwnerControl, 2},

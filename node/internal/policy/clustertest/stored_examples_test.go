@@ -129,7 +129,11 @@ var clusterExamples = []storedExample{
 		w.ok(w.Admin.DisableFleet(w.t.Context(), "former"))
 		w.ok(nil, w.Admin.RemoveFleet(w.t.Context(), "former"))
 	}},
-	{"purged_fleet", func(w *tenant) { w.ok(w.Admin.PurgeFleet(w.t.Context(), newTenant(w.Cluster, "purged").fleet)) }},
+	{"purged_fleet purge_fence", func(w *tenant) {
+		purged := newTenant(w.Cluster, "purged")
+		purged.submit(purged.ann, purged.spec("job"))
+		w.ok(w.Admin.PurgeFleet(w.t.Context(), purged.fleet))
+	}},
 	{"fleet_settings backup_report version_key request_cutoff replication_settings growth shard_fence clock_step", func(w *tenant) {
 		w.ok(w.Admin.PutFleetSettings(w.t.Context(), api.FleetSettings{}))
 		w.commit(&ledger.BackupReport{Name: "succeeded/n1", JSON: []byte("{}")})

@@ -88,11 +88,13 @@ func (n *Tasks) Purge(ctx context.Context, fleet string) error {
 		if err != nil {
 			return err
 		}
-		verb := api.BulkPurge
-		if open {
-			verb = api.BulkCancel
+		b.verb = bulkVerbs[api.BulkCancel]
+		if !open {
+			b.verb = bulkVerbs[api.BulkPurge]
+			if err := n.fencePurge(ctx, fleet); err != nil {
+				return err
+			}
 		}
-		b.verb = bulkVerbs[verb]
 		for at := (bulkPosition{}); at.Pass != passesDone; {
 			if _, err := b.page(ctx, &at); err != nil {
 				return err
@@ -103,6 +105,28 @@ func (n *Tasks) Purge(ctx context.Context, fleet string) error {
 		}
 	}
 	return problem.FleetInUse(fleet, []string{"task"}).WithHint("list them with quorate task list --fleet %s, and see quorate task why", fleet)
+}
+
+// fencePurge keeps late duplicates of cross-shard messages from creating the fleet's children again. The fleet's tasks must
+// have finished. Before format 9 it does nothing.
+func (n *Tasks) fencePurge(ctx context.Context, fleet string) error {
+	if n.FormatOf(spec.ControlShard) < ledger.Format9 {
+		return nil
+	}
+	if err := n.awaitOutboxes(ctx); err != nil { // the fence would postpone the last children of those tasks
+		return err
+	}
+	newest, err := n.list(ctx, api.TaskFilter{FleetID: fleet, Newest: true, Limit: 1, Brief: true}, nil)
+	if err != nil || len(newest.Tasks) == 0 {
+		return err
+	}
+	fence := &task.FencePurge{Fleet: fleet, NewestMillis: idOf(newest.Tasks[0].TaskID).Millis()}
+	for shard := uint32(1); shard < n.Shards(); shard++ {
+		if err := n.commitErasures(ctx, shard, []ledger.Command{fence}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // PurgeRows deletes a disabled fleet's other rows in the task shards, once its tasks, schedules and limits are gone.

@@ -11,7 +11,7 @@ import (
 )
 
 // deliver proposes a lane's messages on their destination shard and acknowledges those that were applied,
-// whatever the outcome. It reports whether all were acknowledged.
+// even with a rejection. It reports whether all were acknowledged.
 func (n *Tasks) deliver(k lane, letters []task.Letter) bool {
 	ctx, cancel := n.WithPeerTimeout(n.Ctx, route.AttemptTimeout)
 	defer cancel()
@@ -35,7 +35,7 @@ func (n *Tasks) deliver(k lane, letters []task.Letter) bool {
 	}
 	if len(cmds) > 0 {
 		for i, a := range n.Do(ctx, k.to, cmds) {
-			if a.Err == nil && a.Outcome.Code != ledger.UpgradeNotFinished { // the sender may have adopted a format first
+			if a.Err == nil && !isPostponed(cmds[i], a.Outcome.Code) {
 				ack.Seqs = append(ack.Seqs, seqs[i])
 			}
 		}
@@ -45,6 +45,13 @@ func (n *Tasks) deliver(k lane, letters []task.Letter) bool {
 	}
 	a := n.DoLocal(ctx, k.from, []ledger.Command{&ack})[0] // wait for the ack, or the next poll would resend the messages
 	return a.Err == nil && len(ack.Seqs) == len(letters)
+}
+
+// isPostponed reports whether a shard needs a message again later, because the sender has adopted a format first, or
+// because of a [task.FencePurge].
+func isPostponed(message ledger.Command, code ledger.Code) bool {
+	_, isSpawn := message.(*task.Spawn)
+	return code == ledger.UpgradeNotFinished || isSpawn && code == ledger.NotDue
 }
 
 // startSaga collects the steps of a session in which a step failed, and starts their rollback. Calling it
