@@ -42,6 +42,9 @@ type Config struct {
 	Middleware []Middleware
 	// PublicURL is where other services reach the nodes, for the URLs of [Callback]; default QUORATE_PUBLIC_URL.
 	PublicURL string
+	// DisableUnwindWaits keeps a step's function running while an inner step waits for a budget, a pause or an approval,
+	// until the task's other steps have finished. The function then keeps its locks, so steps that share one can deadlock.
+	DisableUnwindWaits bool
 }
 
 func strictByDefault() bool { return os.Getenv("QUORATE_STRICT") == "1" }
@@ -56,6 +59,8 @@ type App struct {
 	middleware []Middleware
 	publicURL  string
 	*reporter
+
+	disableUnwindWaits bool
 
 	testVersion string // makes each app other code for the test runner
 
@@ -79,6 +84,7 @@ func New(cfg Config) (app *App, err error) {
 	}
 	app.publicURL = cmp.Or(cfg.PublicURL, os.Getenv(publicURLVariable))
 	app.isOutage = cfg.IsOutage
+	app.disableUnwindWaits = cfg.DisableUnwindWaits
 	app.middleware = slices.Clone(cfg.Middleware)
 	app.strict = cfg.Strict || strictByDefault()
 	app.mu.performers = map[string]performer{}

@@ -47,7 +47,9 @@ func (app *App) testHandler(action, target string) bridge.Attempt {
 		return nil
 	}
 	return func(ctx context.Context, c *client.Client, l api.Lease, idle func(uint64), now func() time.Time) {
-		a := newAttempt(&App{client: c, reporter: app.reporter, strict: true, isOutage: app.isOutage, middleware: app.middleware}, "test", l, func() {})
+		tested := &App{client: c, reporter: app.reporter, strict: true, isOutage: app.isOutage, middleware: app.middleware}
+		tested.disableUnwindWaits = app.disableUnwindWaits
+		a := newAttempt(tested, "test", l, func() {})
 		a.reportIdle = idle
 		a.clock = now
 		a.version = app.testVersion

@@ -95,3 +95,26 @@ func ExampleIdentityBy() {
 	// indexing prices
 	// 2 <nil>
 }
+
+// The steps share no lock. If "refund" had to wait for an approval, the function of "claim" would not end before the
+// task's other steps.
+func ExampleConfig_disableUnwindWaits() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	app, err := durable.New(durable.Config{DisableUnwindWaits: true})
+	if err != nil {
+		log.Fatal(err)
+	}
+
+	refund := func(_ context.Context, order string) (string, error) {
+		return "refunded " + order, nil // a real step would call a tool through durable.Proxy
+	}
+	claim := durable.Task(app, "file:claim", func(ctx context.Context, order string) (string, error) {
+		return durable.Do(ctx, "claim", func(ctx context.Context) (string, error) {
+			return durable.Step(ctx, "refund", refund, order)
+		})
+	})
+
+	fmt.Println(durabletest.New(ctx, claim, "A-17").Result())
+	// Output: refunded A-17 <nil>
+}

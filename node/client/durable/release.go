@@ -2,7 +2,7 @@ package durable
 
 // A release waits until the running steps are saved. Those steps may be waiting for a lock that the released step, or a
 // step around it, holds. A step is therefore released only after its function has returned, and the functions around it
-// are then unwound from the inside out.
+// are then unwound from the inside out, unless the app has [Config.DisableUnwindWaits].
 //
 // Invariants:
 //   - A function is unwound only when no operation inside it is busy, so no step's result is lost.
@@ -95,6 +95,8 @@ type unwinder struct {
 	done    chan struct{}           // closed after cancel
 	unwound bool                    // done is closed
 }
+
+func (r *run) unwindsWaits() bool { return r.attempt == nil || !r.attempt.app.disableUnwindWaits }
 
 // allowUnwinding makes s a step whose function has a context that cancel ends.
 func (s *scope) allowUnwinding(cancel context.CancelCauseFunc) {

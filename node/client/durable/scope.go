@@ -46,7 +46,7 @@ type scope struct {
 
 	busyInside int       // busy operations at any depth inside it; the handler's count omits those in [run.block]
 	released   bool      // it only waits for the end of the attempt
-	unwinder   *unwinder // nil unless it is a step whose function has started
+	unwinder   *unwinder // nil unless it is a step whose function has started, and may be unwound
 	toolWait   error     // see awaitTool and unwindIfIdle
 
 	// Only the operation's own goroutine sets these, while nothing runs inside it.
@@ -84,7 +84,7 @@ func begin(ctx context.Context, claim func(*scope) error) (*scope, error) {
 	if err != nil {
 		return nil, err
 	}
-	if wait := s.enclosingWait(); wait != nil { // a function that handles the wait's error must not pay for more work
+	if wait := s.enclosingWait(); wait != nil && r.unwindsWaits() { // a function that handles the wait's error must not pay for more work
 		defer s.end()
 		return nil, s.release(wait)
 	}

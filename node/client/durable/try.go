@@ -50,7 +50,9 @@ func (s *scope) try(ctx context.Context, set *settings, fn stepFunction) (last t
 	s.overrideOutageWait(set.outageWait)
 	inside, cancel := context.WithCancelCause(s.context(ctx))
 	defer cancel(nil)
-	s.allowUnwinding(cancel)
+	if r.unwindsWaits() {
+		s.allowUnwinding(cancel)
+	}
 	defer context.AfterFunc(r.Context, func() { cancel(context.Cause(r.Context)) })() // ctx may be detached from the handler's
 	tries, failure, err := s.resumeBackoff(inside)
 	if failure != nil {

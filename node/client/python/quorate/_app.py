@@ -89,6 +89,8 @@ class App:
             apply. It may be called repeatedly. A PermanentError, or a stream's failure after its first text, is never one.
         middleware: Hooks around attempts and steps. The first is the outermost.
         public_url: Where other services reach the nodes, for the URLs of `t.callback`. Default: QUORATE_PUBLIC_URL.
+        unwind_waits: Whether a step that must wait for a budget, a pause or an approval is cancelled while other steps run,
+            which releases its locks. With False, its call stays pending until they finish, so a shared lock can deadlock.
     """
 
     def __init__(
@@ -106,6 +108,7 @@ class App:
         is_outage: Callable[[Exception], bool | None] | None = None,
         middleware: Sequence[Middleware] = (),
         public_url: str | None = None,
+        unwind_waits: bool = True,
     ) -> None:
         if is_outage is not None and (not callable(is_outage) or isinstance(is_outage, type) or is_async(is_outage)):
             raise TypeError(f"is_outage is {is_outage!r}; use a plain function of the error that returns True, False or None")
@@ -113,6 +116,7 @@ class App:
             raise TypeError(f"middleware is {middleware!r}; use a list of instances of quorate.Middleware")
         self._is_outage = is_outage
         self._middleware = tuple(middleware)
+        self._unwind_waits = unwind_waits
         self._public_url = checked_public_url(public_url) if public_url else os.environ.get("QUORATE_PUBLIC_URL", "")
         if patience is None:
             text = os.environ.get("QUORATE_PATIENCE") or "30s"
@@ -455,6 +459,7 @@ class App:
             is_outage=self._is_outage,
             middleware=self._middleware,
             public_url=self._public_url,
+            unwind_waits=self._unwind_waits,
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

@@ -298,6 +298,7 @@ class Run(Generic[Out]):
     async def _run(self, limit: float) -> None:
         options = WorkerOptions("test", False, None, 1, 0, lambda: asyncio.sleep(0), strict=True, code=f"deploy-{self._deploys}")
         options = replace(options, is_outage=self._app._is_outage, middleware=self._app._middleware, public_url=PUBLIC_URL)
+        options = replace(options, unwind_waits=self._app._unwind_waits)
         worker = Worker(self._cluster, self._app._handlers, options, _handler_loop(os.getpid()))
         if not worker.handler(self._root.spec["action"], self._root.spec["target"]):
             raise ValueError(f"the app has no handler for {self._root.capability}")

@@ -295,6 +295,68 @@ func TestUnwoundStepIsSuspendedAndKeepsItsReservation(t *testing.T) {
 	})
 }
 
+func TestDisableUnwindWaitsKeepsTheEnclosingStepRunning(t *testing.T) {
+	plain := func(refund itemFunc) itemFunc { return refund }
+	withFallback := func(refund itemFunc) itemFunc {
+		return func(ctx context.Context, item int) (bool, error) {
+			if _, err := refund(ctx, item); err == nil {
+				return true, nil
+			}
+			return durable.Do(ctx, "fallback", func(context.Context) (bool, error) { return true, nil })
+		}
+	}
+	for name, x := range map[string]struct {
+		disable        bool
+		around         func(itemFunc) itemFunc
+		wantEndedEarly bool
+	}{
+		"an inner step by default":           {false, inStep, true},
+		"an inner step":                      {true, inStep, false},
+		"the step's own call":                {true, plain, true},
+		"an inner step after a refused call": {true, withFallback, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runCRM(t, newEra, func(t *testing.T, m *crm) {
+				worker := m.Nodes[0].ClientWith(m.token)
+				p := durable.SharedProxy(worker, "crm")
+				defer p.HTTPClient.CloseIdleConnections()
+				session := m.connectWith(p.BaseURL, p.HTTPClient)
+				defer session.Close()
+				app, err := durable.New(durable.Config{Client: worker, DisableUnwindWaits: x.disable})
+				m.ok(app, err)
+				refund := x.around(func(ctx context.Context, _ int) (bool, error) {
+					_, err := session.CallTool(ctx, &mcp.CallToolParams{Name: "refund", Arguments: map[string]int{"amount": 500, "seconds": 1}})
+					return true, err
+				})
+				var ended, endedEarly atomic.Bool
+				durable.Task(app, "run:steps", func(ctx context.Context, _ any) (bool, error) {
+					var others sync.WaitGroup
+					defer others.Wait()
+					others.Go(func() {
+						_, _ = durable.Do(ctx, "slow", func(ctx context.Context) (bool, error) {
+							defer func() { endedEarly.Store(ended.Load()) }()
+							return sleepInSteps(ctx)
+						})
+					})
+					return durable.Do(ctx, "outer", func(ctx context.Context) (bool, error) {
+						defer ended.Store(true)
+						return refund(ctx, 0)
+					})
+				})
+				m.Go(func(ctx context.Context) { _ = app.Run(ctx, durable.RunConfig{AgentID: "b2"}) })
+				task := m.Submit(stepsTask)
+				m.expectWaitAfter(task, 0)
+				if got := endedEarly.Load(); got != x.wantEndedEarly {
+					t.Errorf("the function has ended before the other step: got %t, want %t", got, x.wantEndedEarly)
+				}
+				m.approve(m.awaitActions("refund", "awaiting_approval")[0].TaskID)
+				m.AwaitState(task, "completed")
+				m.expectRuns("refund")
+			})
+		})
+	}
+}
+
 // sleepInSteps keeps a step busy for three seconds, and starts another one each second.
 func sleepInSteps(ctx context.Context) (done bool, err error) {
 	for second := 0; second < 3 && err == nil; second++ {

@@ -94,7 +94,9 @@ class Route:
         is_job = source is Source.THREAD or resolved is not inferred
         is_named = caller is self.step and self.is_step_certain and not is_in_client_task
         has_known_step = isinstance(caller, Frame) and (is_named or not is_job)
-        error = consumer_error if is_job and not is_in_client_task else None
+        attempt = attempt_of(caller)
+        may_unwind = attempt is None or attempt.unwind_waits
+        error = consumer_error if is_job and may_unwind and not is_in_client_task else None
         return Sender(caller, has_known_step, error, is_in_client_task, is_handlers_own(caller, source))
 
     def possible_caller(self, inferred: Caller, source: Source) -> Attempt | None:

@@ -11,7 +11,7 @@ The attempt ends when its other running steps are saved, and those may be waitin
 - Any other call may be a running step's job on a queue, so it is held: it is sent again if its wait ends while a step is busy.
 
 The next attempt would repeat a held call that has passed. Until that call is saved, later refused calls are therefore held too,
-even if no step is busy.
+even if no step is busy. If the app's unwind_waits is off, every call only waits for the end of the attempt.
 """
 
 import asyncio
@@ -141,7 +141,7 @@ class ToolWaiter:
         raise asyncio.CancelledError(attempt.notice() or YIELDED)
 
     def _hold(self, attempt: Attempt, sender: Sender, ending: ReleaseError, check: WaitCheck | None) -> HeldCall | None:
-        if sender.is_handlers_own or not _may_resend(attempt):
+        if sender.is_handlers_own or not (attempt.unwind_waits and _may_resend(attempt)):
             return None
         if isinstance(ending, ToolWait) and (not check or str(ending) == _LIMIT_ERROR):
             return None  # a budget would count each resend for an approval, and such a limit must fail the task

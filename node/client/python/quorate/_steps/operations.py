@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractAsyncContextManager, contextmanager, nullcontext, suppress
 from datetime import datetime
 from typing import Any
 
@@ -232,7 +232,9 @@ class Operations:
                     self._returned.set_result(None)
                     self._returned = None
 
-    def may_unwind(self, frame: Frame, may_rerun: bool = False) -> Unwinding:
+    def may_unwind(self, frame: Frame, may_rerun: bool = False) -> AbstractAsyncContextManager[None]:
+        if not self._attempt.unwind_waits:
+            return nullcontext()
         reruns = Reruns(self._attempt, self._store, self.functions) if may_rerun else None
         return Unwinding(frame, self._store, self._runner, reruns)
 

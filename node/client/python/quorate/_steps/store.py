@@ -656,7 +656,7 @@ class StepStore:
             self.abandon_held()
         if isinstance(self._attempt.ending, ReleaseError) and not self._busy:
             self._attempt.stop(YIELDED)
-        elif self._deferred and not self._attempt.stopped.done():
+        elif self._deferred and self._attempt.unwind_waits and not self._attempt.stopped.done():
             self._unwind()
         idle = bool(self._waits or self._parked) and not self._busy
         frees_slot = idle and not (self._parked and self._attempt.cluster.in_memory)  # the test runner would stop waiting

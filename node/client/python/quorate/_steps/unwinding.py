@@ -3,7 +3,7 @@
 An attempt that must wait ends only when its other running steps are saved. Those steps may be waiting for a semaphore or
 a pool's thread that the waiting step holds. That step's function therefore gets the stop signal early, and the step
 itself then waits for the end of the attempt. The functions of the enclosing steps follow, from the inside out.
-If the wait is over before the attempt ends, the step runs again; see reruns.py.
+If the wait is over before the attempt ends, the step runs again; see reruns.py. The app's unwind_waits turns both off.
 
 Invariants:
 

@@ -95,6 +95,7 @@ class Attempt:
         self.raised: list[str] | None = None  # set if the handler itself has failed: the tasks whose errors it has raised
         self.strict = False
         self.public_url = ""
+        self.unwind_waits = True
         self.version: str | None = None
         self.code = ""  # see code_digest
         self.input_type: Any = Any

@@ -54,6 +54,7 @@ class WorkerOptions:
     is_outage: Classifier | None = None
     middleware: tuple[Middleware, ...] = ()
     public_url: str = ""
+    unwind_waits: bool = True
 
 
 class Worker:
@@ -206,6 +207,7 @@ class Worker:
         attempt.middleware = self._options.middleware
         attempt.strict, attempt.version = self._options.strict, self._options.version
         attempt.public_url = self._options.public_url
+        attempt.unwind_waits = self._options.unwind_waits
         attempt.code = self._options.code
         self._held[attempt] = asyncio.create_task(self._perform(attempt))
         return attempt, self._held[attempt]

@@ -95,6 +95,40 @@ class WithoutRetries(Case):
         self.assertEqual(self.calls, {"draft": 1, "sibling": 1})
 
 
+class WithoutUnwinding(Case):
+    def setUp(self) -> None:
+        super().setUp()
+        self.app = quorate.App(unwind_waits=False)
+
+    def check(self, run: Callable[[quorate.AsyncContext, Callable[[], Any]], Any]) -> None:
+        """The approval arrives while a sibling keeps the attempt running."""
+        checks = self.enterContext(mock.patch.object(WaitCheck, "is_over", autospec=True, side_effect=WaitCheck.is_over))
+
+        async def handler(t: quorate.AsyncContext) -> Any:
+            async with self.connect(t) as refund:
+
+                async def work() -> list[str]:
+                    try:
+                        return [await refund(LARGE)]
+                    finally:
+                        self.has_unwound.set()
+
+                return (await asyncio.gather(t.step("sibling", self.sibling), run(t, work)))[1]
+
+        handle = self.start(handler)
+        self.approve(handle, has_left_worker=False)
+        self.assertFalse(self.has_unwound.wait(QUIET_SECONDS), "the call has ended before the sibling")
+        self.may_finish.set()
+        self.expect_refunds(handle, [LARGE])
+        self.assertEqual((self.calls, checks.call_count), ({"sibling": 1}, 0))
+
+    def test_a_steps_call_stays_pending_until_its_sibling_has_finished(self) -> None:
+        self.check(lambda t, work: t.step("refund", work))
+
+    def test_a_call_outside_steps_is_not_sent_again_in_place(self) -> None:
+        self.check(lambda _, work: work())
+
+
 class Reservations(Case):
     def test_a_block_without_steps_keeps_its_reservation_until_the_rerun_ends(self) -> None:
         def rival(t: quorate.Context) -> str:

@@ -48,9 +48,10 @@ async function setUp(c, { admin, dir, login }, name) {
   const settings = ["--mcp", "--origin", shop.url, "--header", "Authorization: Bearer @-", "--allow", "* /mcp", "--while", "lease"];
   await eventually(() => admin(["credential", "put", name, ...settings], "the-secret-of-the-mock"));
   await admin(["pause", "--capability", `${name}:refund`]);
-  const app = new App({ ...login, fleet: name, logger: { warn() {} } });
-  const world = { shop, app, name, dir, login, resume: () => admin(["resume", "--capability", `${name}:refund`]) };
-  world.start = (handler) => {
+  const newApp = (options) => new App({ ...login, fleet: name, logger: { warn() {} }, ...options });
+  const world = { shop, app: newApp(), name, dir, login, resume: () => admin(["resume", "--capability", `${name}:refund`]) };
+  world.start = (handler, options) => {
+    const app = newApp(options);
     const task = app.task(`refund:${name}`, async (t) => {
       const { baseURL, fetch } = t.proxy(name);
       const client = new Client({ name: "worker", version: "1" });
@@ -225,6 +226,34 @@ cases["an open subscription does not delay the error"] = async (world) => {
   await eventually(async () => assert.match((await handle.status()).error, /limit|paused/));
   await world.resume();
   assert.equal((await resultOf(handle))[0], "refund");
+};
+
+cases["with unwindWaits off, a refused call stays pending until the other steps have finished"] = async (world) => {
+  let runs = 0;
+  let cleanups = 0;
+  const handle = await world.start((t, call) => {
+    const refused = ++runs === 1 ? world.refused() : Promise.resolve();
+    return Promise.all([
+      t.step("refund", () => call("refund").finally(() => cleanups++)),
+      t.step("sibling", () => refused.then(() => roundTrip(t)).then(() => cleanups)),
+    ]);
+  }, { unwindWaits: false });
+  await eventually(async () => assert.match((await handle.status()).error, /limit|paused/));
+  await world.resume();
+  assert.deepEqual(await resultOf(handle), ["refund", 0]);
+};
+
+cases["with unwindWaits off, the other branch of a refused step can start a step"] = async (world) => {
+  let runs = 0;
+  const handle = await world.start((t, call) => {
+    const refused = ++runs === 1 ? world.refused() : Promise.resolve();
+    const drafted = Promise.withResolvers();
+    const draft = () => refused.then(() => t.step("draft", () => runs)).then(drafted.resolve, () => drafted.resolve("refused"));
+    return Promise.all([t.step("refund", () => Promise.all([call("refund"), draft()])), t.step("sibling", () => drafted.promise)]);
+  }, { unwindWaits: false });
+  await eventually(async () => assert.match((await handle.status()).error, /limit|paused/));
+  await world.resume();
+  assert.equal((await resultOf(handle))[1], 1);
 };
 
 async function startFloating({ app, name, dir, login }, c, input) {

@@ -42,11 +42,13 @@ export class App {
   private readonly workers = new Set<Worker>();
 
   constructor(options: AppOptions = {}) {
-    requireKnown(options, ["api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware", "publicUrl"]);
-    const { isOutage, middleware = [] } = options;
+    requireKnown(options, [
+      "api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware", "publicUrl", "unwindWaits",
+    ]);
+    const { isOutage, middleware = [], unwindWaits } = options;
     if (isOutage !== undefined && typeof isOutage !== "function") throw new TypeError(`isOutage must be a function of the error, not ${typeName(isOutage)}`);
     const publicUrl = options.publicUrl ? checkedPublicUrl(options.publicUrl) : process.env.QUORATE_PUBLIC_URL;
-    this.extensions = { isOutage, middleware: checkedMiddleware(middleware), publicUrl };
+    this.extensions = { isOutage, middleware: checkedMiddleware(middleware), publicUrl, unwindWaits };
     const patience = options.patience ?? (process.env.QUORATE_PATIENCE || "30s");
     const patienceMs = (patience !== "0" && milliseconds(patience)) || Infinity;
     this.cluster = new Cluster(resolve(options), patienceMs, options.discover ?? true, options.logger ?? console);

@@ -40,6 +40,9 @@ export interface AppOptions {
   middleware?: readonly Middleware[];
   /** Where other services reach the nodes, for the URLs of `t.callback`. Default: QUORATE_PUBLIC_URL. */
   publicUrl?: string;
+  /** Whether a step's call that must wait for a budget, a pause or an approval throws, which releases the step's locks.
+   * With false, it stays pending until the other steps have finished, so a shared lock can deadlock. Default: true. */
+  unwindWaits?: boolean;
 }
 
 export interface RunOptions {

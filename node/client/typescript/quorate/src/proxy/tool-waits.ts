@@ -60,7 +60,7 @@ export async function awaitingTool(run: () => PromiseLike<unknown>): Promise<unk
  * t.defer has closed. Other steps are not affected, because they must finish first. */
 export function throwIfSuspended(frame: Frame): void {
   const { journal } = frame.attempt;
-  if (journal?.parked.isStopped(frame) || journal?.waits.suspended) throw new SuspendedError();
+  if (frame.awaitsTool || journal?.parked.isStopped(frame) || journal?.waits.suspended) throw new SuspendedError();
 }
 
 function endAttempt(frame: Frame, settlement: Settlement): Promise<never> {

@@ -14,6 +14,8 @@
 // - A waiting step never throws into the code around it, whose `catch` would take the wait for a failure. If that code is
 //   a step too, it may hold the lock of other steps. While those run, the waiting step is tried again in place, but only
 //   once the proxy has said that its wait is over.
+//
+// If the app's unwindWaits is off, refused calls stay pending, no step is tried again, and a function's other branches continue.
 
 import { current, frameOf } from "../core/current.js";
 import { pause } from "../core/timers.js";
@@ -62,6 +64,10 @@ export class ParkedSteps {
 
   constructor(private readonly journal: Journal) {}
 
+  private get unwinds(): boolean {
+    return this.journal.attempt.extensions?.unwindWaits ?? true;
+  }
+
   beginTry(inner: Frame): void {
     this.openTries.add(inner);
   }
@@ -87,7 +93,7 @@ export class ParkedSteps {
   /** Returns whether the frame's code must wait for the next attempt. It first stops code that may have caught an error. */
   isStopped(frame: Frame): boolean {
     if (this.mayHaveCaught(frame)) this.stop(frame);
-    return frame.awaitsTool;
+    return frame.awaitsTool && (this.unwinds || this.journal.waits.suspended); // a suspension closes the clients of t.defer
   }
 
   /** Makes the frame's code wait for the next attempt. The default is for code that only follows another call's wait. */
@@ -101,7 +107,7 @@ export class ParkedSteps {
   /** Returns the outcome of a call that has stopped the frame. A step's tool call always throws, because other tasks may
    * share its lock, and an MCP client would reject it when it is closed. The others throw only if a step may need that. */
   async refuse(frame: Frame, isToolCall: boolean): Promise<never> {
-    if (isHandlersOwn(frame)) return pending();
+    if (!this.unwinds || isHandlersOwn(frame)) return pending();
     const openCalls = openCallsOf(frame.attempt);
     do {
       await openCalls.untilEmpty();
@@ -118,6 +124,7 @@ export class ParkedSteps {
 
   /** Returns the outcome of a call that is not sent, because a step inside the frame or another of its calls waits. */
   refuseFollower(frame: Frame, isToolCall: boolean): Promise<never> {
+    if (!this.unwinds) return pending();
     if (isHandlersOwn(frame)) return this.journal.waits.park(frame, following()); // its other branches continue
     this.stop(frame);
     return this.refuse(frame, isToolCall);
@@ -174,6 +181,7 @@ export class ParkedSteps {
   private async untilWaitIsOver(inner: Frame, isOver: (() => Promise<boolean>) | undefined, intervalMs = checkMs): Promise<void> {
     const { attempt, waits } = this.journal;
     const enclosing = inner.parent;
+    if (!this.unwinds) return pending();
     if (!isOver || !enclosing?.parent || attempt.cluster.inMemory) return pending();
     const hasEnded = (): boolean => waits.suspended || attempt.stopping.aborted;
     const isUseful = (): boolean => !hasEnded() && this.runsOutside(enclosing) && this.canRepeat(inner);

@@ -61,7 +61,7 @@ export interface Lease {
 }
 
 /** The app's functions and settings that take part in every attempt. */
-export type Extensions = Pick<AppOptions, "isOutage" | "middleware" | "publicUrl">;
+export type Extensions = Pick<AppOptions, "isOutage" | "middleware" | "publicUrl" | "unwindWaits">;
 
 export class Attempt {
   /** Of the run and of its handler; see worker/revision.ts. */

@@ -29,7 +29,7 @@ function claim(frame: Frame, call: ToolCall): string {
 }
 
 export async function callNestedTool(frame: Frame, call: ToolCall, run: () => Promise<unknown>): Promise<unknown> {
-  if (frame.awaitsTool) throw new SuspendedError();
+  if (frame.journal.parked.isStopped(frame)) throw new SuspendedError();
   const name = claim(frame, call);
   const state = stateOf(frame, call.tool);
   const earlier = kept(frame, name);
