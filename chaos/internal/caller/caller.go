@@ -21,7 +21,7 @@ const (
 )
 
 // minFormat is the first ledger format that keeps the promises which the workloads check.
-const minFormat = int(ledger.Format7)
+const minFormat = int(ledger.Format9)
 
 // Caller is safe for concurrent use.
 type Caller struct {

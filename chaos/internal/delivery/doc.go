@@ -54,7 +54,7 @@
 //
 // # Limits
 //
-// The workload begins with ledger format 7. A restore ends the checks of all earlier jobs. A wrong clock may shorten a
+// The workload begins with ledger format 9. A restore ends the checks of all earlier jobs. A wrong clock may shorten a
 // backoff, so that rule ends with the first wrong clock. The retention of keys takes a day, so package crossing checks
 // it during a site's outage.
 package delivery

@@ -7,7 +7,7 @@
 //
 // # Mistakes
 //
-// [Load.StartMistakes] adds scenarios of users' mistakes, once the cluster has ledger format 6:
+// [Load.StartMistakes] adds scenarios of users' mistakes, once the cluster has ledger format 9:
 //
 //   - duplicate: Several workflows share an effect or a child workflow. Any of them fails, is cancelled or is rolled back.
 //   - reorder: A purchase is cancelled during its payment, and submitted again.

@@ -50,7 +50,7 @@ type mistakes struct {
 	checks  *tally.Tally
 	admin   *client.Client
 	enabled bool
-	adopted atomic.Bool // every shard has format 6; earlier formats keep their older rules
+	adopted atomic.Bool // every shard has format 9; earlier formats keep their older rules
 
 	ctx       context.Context // of the scenarios; it outlives the customers
 	interrupt context.CancelFunc
@@ -91,7 +91,7 @@ func (l *Load) StartMistakes(ctx context.Context) {
 func (m *mistakes) startNext(ctx context.Context, c *client.Client, rng *rand.Rand) error {
 	if !m.adopted.Load() {
 		status, err := c.Cluster(ctx)
-		if err != nil || status.Format == nil || status.Format.Current < int(ledger.Format6) {
+		if err != nil || status.Format == nil || status.Format.Current < int(ledger.Format9) {
 			return err
 		}
 		m.adopted.Store(true)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/quorate/quorate/node/api"
 )
@@ -133,43 +132,4 @@ func (s *scenario) callbackEffect() {
 	s.signal(fork, "end", true)
 	s.awaitResult(fork, "paid")
 	s.expect("payments", s.payments("account"), []int{1})
-}
-
-// progressTicket reads a workflow's stream with both kinds of ticket. A progress ticket gets only the published values.
-func (s *scenario) progressTicket() {
-	s.serve(func(a *attempt) any {
-		a.save(api.StepRequest{Name: "draft", Value: jsonOf("private-step")})
-		a.save(api.StepRequest{Name: "reply", Value: jsonOf("public-text"), Streamed: true})
-		a.publish("public-value")
-		return "private-result"
-	})
-	id := s.submit("main")
-	other := s.submit("other", unserved)
-	s.await(id, "completed")
-	ticket := func(scope string) string {
-		return must(s.admin.Ticket(s.ctx, id, api.TicketRequest{Scope: scope, TTLSeconds: api.MaxTicketTTL.Seconds()})).Ticket
-	}
-	read := func(path, ticket string) plainResponse {
-		return s.sendPlain(plainRequest{method: http.MethodGet, path: "/v1/tasks/" + path + "?ticket=" + ticket})
-	}
-	visible := func(ticket string) (found []string) {
-		var stream plainResponse
-		s.eventually("the end of the stream", func() any { // a node that loses its leader asks the reader to reconnect
-			stream = read(id+"/stream", ticket)
-			s.expect("a valid ticket", stream.code, accepted)
-			return strings.Contains(stream.body, "event: "+api.StreamEventEnd)
-		}, true)
-		for _, part := range []string{"private-step", "private-result", "public-text", "public-value"} {
-			if strings.Contains(stream.body, part) {
-				found = append(found, part)
-			}
-		}
-		return found
-	}
-	progress := ticket(api.TicketScopeProgress)
-	s.expect("the stream of a progress ticket", visible(progress), "[public-text public-value]")
-	s.expect("the stream of a full ticket", visible(ticket("")), "[private-step private-result public-text public-value]")
-	s.expect("a file with a progress ticket", read(id+"/files/data", progress).code, "ticket_refused")
-	s.expect("another task's stream", read(other+"/stream", progress).code, "ticket_refused")
-	s.cancel(other)
 }

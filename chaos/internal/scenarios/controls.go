@@ -31,6 +31,7 @@ func (s *scenario) pause() {
 	s.sleep(propagation)
 	s.signal(child, "end", true)
 	paused := s.submit("paused-task")
+	s.eventually("a submission names the pause", func() any { return must(s.admin.Submit(s.ctx, s.spec("paused-task"))).Paused != "" }, true)
 	free := s.submit("free")
 	for _, stage := range []struct {
 		pause      api.Pause

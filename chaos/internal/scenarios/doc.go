@@ -24,7 +24,8 @@
 //   - callback: Only a saved ticket delivers, each body once and in order, up to the limit of unread calls.
 //   - callback-retry: A job that runs again has a new URL, and gets no call of the earlier one.
 //   - callback-effect: A retry or fork does not replace a URL that an effect has received.
-//   - progress-ticket: A progress ticket reads its task's streamed text and published values, and no other step, result or file.
+//   - progress-ticket: A progress ticket reads its task's streamed text, also of a running step, and its published
+//     values. It reads no other value of a step, no result and no file.
 //   - file: A file is stored whole, and once.
 //   - lock, loan: A workflow's lock outlasts its leases, is lent only to its child, and ends with the task.
 //   - keyed: A key's state has each message once and in order, until it is deleted.
@@ -53,7 +54,8 @@
 //   - customer-keys, customer-keyed: No key or filter reaches another customer's task or state.
 //   - customer-override: An override changes only its own amounts, for one customer, and outlasts a change of the budget.
 //   - deadline: Deadlines and delays pass, but not early.
-//   - pause, limit: A task starts when no pause covers it and its limit has room, and not before.
+//   - pause, limit: A task starts when no pause covers it and its limit has room, and not before. A submission
+//     names its pause.
 //   - limit-rounds: A task that suspends many times gets its slot back each time, and leaves it free.
 //   - reservations: Conflicting requests are granted one at a time, in order, with rising epochs.
 //   - mail: An inbox has each unread message once and in order, in its own fleet.
@@ -61,9 +63,11 @@
 //   - settings: A record of the control shard has its last value.
 //   - pool, isolation: Other fleets' agents and tokens, and revoked tokens, reach nothing of a fleet.
 //   - held-format: The requests of formats 8 and 9 are refused while an older format is held, and accepted afterwards.
+//     Before format 8, an output patch is dropped.
 //   - direct-call: Only a submitter names a customer, whose plan and override then apply. A wait check sees both, and is
 //     not forwarded.
 //   - mcp-session: A spent budget admits a task's handshake, pings and lists, but no list request without a task.
+//   - wait-check: The check of a tool call reports a wait until its pause is resumed, or its request is approved.
 //   - tool-wait: A refused tool call releases its task, unless the next attempt would repeat a model call or a tool call.
 //   - prices: A call costs the price of its service tier, or of its seconds of audio.
 //   - schedule-times: Each time fires once, except those of a pause and those after a deletion.
@@ -74,6 +78,7 @@
 //   - verification-end: Ending the verification period releases new effects, but none that a restored task is or causes.
 //   - link-payload, link-retry, link-cancel: A task has one copy, and both end alike.
 //   - link-oversized: An input or a result above its destination's limit fails the task.
+//   - link-refused-result: An effect, or a retried copy, with such a result completes its original with result_refused.
 //   - link-retention: A cancelled task is deleted, but its copy is cancelled first.
 //   - link-reused-key: A key that its origin has forgotten runs again, also with the same request. Each copy has its
 //     original's customer.

@@ -1,50 +1,87 @@
 package scenarios
 
 import (
+	"maps"
 	"net/http"
+	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
 )
+
+// gatedRequest is a request that needs a ledger format.
+type gatedRequest struct {
+	plainRequest
+	format uint8
+}
 
 // heldFormat sends a request for each feature of formats 8 and 9 while an older format is held, and again after the
 // upgrade. A node that accepted it early would drop the new field, or store what an older release cannot read.
 func (s *scenario) heldFormat() {
-	requests := s.newFeatures()
-	if s.load.cfg.FormatHeld() {
-		var senders sync.WaitGroup // a node waits for the format before it refuses
-		for feature, request := range requests {
-			senders.Go(func() {
-				defer s.recoverAbort()
-				code := s.sendPlain(request).code
-				if s.load.cfg.FormatHeld() {
-					s.expect(feature+" under a held format", code, upgradeNotFinished)
-				}
-			})
+	task := s.submit("plain", unserved)
+	requests := s.newFeatures(task)
+	if held := s.load.cfg.HeldFormat(); held != 0 {
+		all := s.newOperations(task)
+		maps.Copy(all, requests)
+		maps.DeleteFunc(all, func(_ string, r gatedRequest) bool { return r.format <= held })
+		s.expectFormatRefusals(all)
+		if held < ledger.Format8 {
+			s.expectDroppedPatch()
 		}
-		senders.Wait()
 	}
 	s.awaitNewestFormat()
 	for feature, request := range requests {
-		s.eventually(feature+" after the upgrade", func() any { return s.sendPlain(request).code }, accepted)
+		s.eventually(feature+" after the upgrade", func() any { return s.sendPlain(request.plainRequest).code }, accepted)
 	}
 	for _, t := range s.list(api.TaskFilter{}) {
 		s.cancel(t.TaskID)
 	}
 }
 
-// newFeatures returns requests that need format 8 or 9, and that can be repeated in any order.
-func (s *scenario) newFeatures() map[string]plainRequest {
-	request := func(method, path string, body any) plainRequest {
-		r := plainRequest{method: method, path: path, header: s.adminHeader(), needsFormat: true}
-		if body != nil {
-			r.body = text(jsonOf(body))
-		}
-		return r
+func (s *scenario) expectFormatRefusals(requests map[string]gatedRequest) {
+	var senders sync.WaitGroup // a node waits for the format before it refuses
+	for feature, request := range requests {
+		senders.Go(func() {
+			defer s.recoverAbort()
+			code := s.sendPlain(request.plainRequest).code
+			if s.load.cfg.HeldFormat() != 0 {
+				s.expect(feature+" under a held format", code, upgradeNotFinished)
+			}
+		})
 	}
-	task := s.submit("plain", unserved)
+	senders.Wait()
+}
+
+// expectDroppedPatch completes a task with an output patch. The outcome matters more, so the patch is no reason to refuse it.
+func (s *scenario) expectDroppedPatch() {
+	s.serve(func(a *attempt) any {
+		outcome := api.Settlement{TaskID: a.TaskID, Epoch: a.Epoch, Verdict: api.VerdictComplete, Result: jsonOf("result"), OutputPatch: "patch"}
+		// The SDK would repeat a refused settlement until the upgrade.
+		request := s.gated(ledger.Format8, http.MethodPost, "/v1/leases/settle", map[string]any{"agent_id": a.agent, "outcomes": []api.Settlement{outcome}})
+		s.expect("a settlement waits for the upgrade", strings.Contains(s.sendPlain(request.plainRequest).body, upgradeNotFinished), false)
+		check(errLeaseEnded)
+		return nil
+	})
+	patch := s.await(s.submit("patched"), "completed").OutputPatch
+	if s.load.cfg.HeldFormat() != 0 {
+		s.expect("an output patch under a held format", patch, "")
+	}
+}
+
+func (s *scenario) gated(format uint8, method, path string, body any) gatedRequest {
+	r := plainRequest{method: method, path: path, header: s.adminHeader(), needsFormat: true}
+	if body != nil {
+		r.body = text(jsonOf(body))
+	}
+	return gatedRequest{r, format}
+}
+
+// newFeatures returns requests that need format 8 or 9, and that can be repeated in any order.
+func (s *scenario) newFeatures(task string) map[string]gatedRequest {
+	request := func(method, path string, body any) gatedRequest { return s.gated(ledger.Format9, method, path, body) }
 	retention := api.Retention{TasksMillis: day.Milliseconds(), KeysMillis: day.Milliseconds(), ExtensionMillis: new(day.Milliseconds())}
-	requests := map[string]plainRequest{
+	requests := map[string]gatedRequest{
 		"a task's customer":          request(http.MethodPost, "/v1/tasks", s.spec("named", unserved, forCustomer("ann"))),
 		"the filter customer":        request(http.MethodGet, "/v1/tasks?customer=ann&fleet_id="+s.fleet, nil),
 		"the filter no_parent":       request(http.MethodGet, "/v1/tasks?no_parent=true&fleet_id="+s.fleet, nil),
@@ -55,7 +92,22 @@ func (s *scenario) newFeatures() map[string]plainRequest {
 	}
 	if s.load.cfg.Secure {
 		credential := s.credential("model", "mock=0/1000 ultrafast=0/6000")
-		requests["a price option"] = request(http.MethodPut, "/v1/credentials/"+credential.Name, credential)
+		requests["a price option"] = s.gated(ledger.Format8, http.MethodPut, "/v1/credentials/"+credential.Name, credential)
 	}
 	return requests
+}
+
+// newOperations returns requests that need format 8 or 9, and also a lease, a record or a restore that this script
+// lacks. A node checks the format first. Other scripts use these operations after the upgrade.
+func (s *scenario) newOperations(task string) map[string]gatedRequest {
+	post := func(format uint8, path string, body any) gatedRequest {
+		return s.gated(format, http.MethodPost, path, body)
+	}
+	return map[string]gatedRequest{
+		"a callback":                         post(ledger.Format9, "/v1/tasks/"+task+"/callbacks", api.CallbackRequest{AgentID: s.fleet, Epoch: 1, Name: job}),
+		"a revision":                         post(ledger.Format9, "/v1/tasks/"+task+"/steps", api.StepsRequest{AgentID: s.fleet, Epoch: 1, Revision: 1}),
+		"a customer's override":              s.gated(ledger.Format9, http.MethodDelete, "/v1/budgets/"+s.fleet+"/customers/ann", nil),
+		"the end of the verification period": post(ledger.Format9, "/v1/cluster/verification/end", struct{}{}),
+		"a dismissal of scheduled times":     post(ledger.Format8, "/v1/schedules/missing/dismiss", api.ScheduleRef{FleetID: s.fleet}),
+	}
 }

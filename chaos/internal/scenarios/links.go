@@ -111,6 +111,39 @@ func (s *scenario) linkOversized() {
 	s.expect("the copies", len(s.copies(r, r.action)), copies)
 }
 
+// linkRefusedResult lets two uploads succeed with a result above the site's limit: an effect, and a failed task whose copy is
+// retried. Failing them would deny work that has happened, so both complete without their result.
+func (s *scenario) linkRefusedResult() {
+	r := s.routes()[1]
+	const effectAction = "pay"
+	for _, action := range []string{effectAction, effectAction + ".verify"} {
+		r.agent.Capabilities = append(r.agent.Capabilities, api.Capability{Action: action, Target: s.fleet})
+	}
+	var repaired atomic.Bool
+	s.serveAs(r.receiver.Client, r.agent, func(a *attempt) any {
+		if a.Action == effectAction+".verify" {
+			return false // an attempt that has lost its lease runs again
+		}
+		if a.Action == r.action && !repaired.Load() {
+			a.fail("not repaired")
+		}
+		return strings.Repeat("x", s.load.cfg.Site.MaxPayloadBytes)
+	})
+	effect := s.send(r, "effect", func(t *api.TaskSpec) {
+		t.Action = effectAction
+		t.Guarantee = "exactly_once"
+		t.Verify = jsonOf(map[string]any{"action": effectAction + ".verify", "max_retries": 50, "lease_seconds": leaseDuration.Seconds()})
+	})
+	retried := s.send(r, "retried")
+	s.awaitAt(r.origin.Client, retried, "failed")
+	copied := s.awaitCopy(r, "failed")
+	repaired.Store(true)
+	must(r.receiver.Client.Retry(s.ctx, copied.TaskID))
+	const refused = `{"result_refused":true}`
+	s.expect("the effect's result", s.awaitAt(r.origin.Client, effect, "completed").Result, refused)
+	s.eventually("the retried task's result", func() any { return must(r.origin.Client.Task(s.ctx, retried, 0)).Result }, refused)
+}
+
 // linkRetry fails a copy, and retries it in either cluster.
 func (s *scenario) linkRetry() {
 	for _, r := range s.routes() {

@@ -97,6 +97,7 @@ var scripts = []script{
 	{"isolation", (*scenario).isolation, tokens},
 	{"direct-call", (*scenario).directCall, tokens},
 	{"mcp-session", (*scenario).mcpSession, tokens},
+	{"wait-check", (*scenario).waitCheck, tokens},
 	{"tool-wait", (*scenario).toolWait, tokens},
 	{"prices", (*scenario).prices, tokens},
 	{"schedule-times", (*scenario).scheduleTimes, rightClocks},
@@ -116,6 +117,7 @@ var scripts = []script{
 	{"link-tokens", (*scenario).linkTokens, link},
 	{"link-scope", (*scenario).linkScope, link},
 	{"link-oversized", (*scenario).linkOversized, link},
+	{"link-refused-result", (*scenario).linkRefusedResult, link},
 }
 
 // Config configures a [Load].
@@ -126,8 +128,8 @@ type Config struct {
 	Secure bool // the cluster requires tokens, and stores credentials
 	// Serve starts a server that the cluster's proxy may call, and returns its URL. Only a secure cluster needs it.
 	Serve func(http.Handler) string
-	// FormatHeld reports whether the cluster certainly still holds a ledger format before 8. It is called concurrently.
-	FormatHeld func() bool
+	// HeldFormat returns the older ledger format that the cluster certainly still holds, or 0. It is called concurrently.
+	HeldFormat func() uint8
 	// Site makes the cluster a hub. The load then runs only the scripts that need a link, tokens or right clocks.
 	Site *Site
 	// OnlyRestores selects the scripts that need a restore.

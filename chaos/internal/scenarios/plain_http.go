@@ -24,6 +24,7 @@ type plainRequest struct {
 	method, path, body string
 	header             http.Header
 	needsFormat        bool // makes upgradeNotFinished a final response
+	endless            bool // the response is an open stream, which is read for pollInterval
 }
 
 // plainResponse has the body of a response, and its error code or else accepted.
@@ -72,6 +73,11 @@ func (s *scenario) tryPlain(node string, r plainRequest) (plainResponse, error) 
 		return plainResponse{}, err
 	}
 	defer response.Body.Close()
+	if r.endless && response.StatusCode == http.StatusOK {
+		defer time.AfterFunc(pollInterval, cancel).Stop()
+		start, _ := io.ReadAll(response.Body) // the cancellation ends it
+		return plainResponse{accepted, string(start), response.Header}, nil
+	}
 	body, err := io.ReadAll(response.Body)
 	if err != nil || response.StatusCode < http.StatusBadRequest {
 		return plainResponse{accepted, string(body), response.Header}, err

@@ -105,7 +105,7 @@ func (s *scenario) mcpSession() {
 		task := proxyCaller{s: s, token: a.client.TaskKey(a.Lease)}
 		expect := func(subject, path, body, want string) {
 			s.eventually(subject, func() any {
-				must(a.client.Renew(s.ctx, a.TaskID, api.Claim{AgentID: a.agent, Epoch: a.Epoch})) // the key ends with the lease
+				a.renew() // the key ends with the lease
 				return task.call(path, body)
 			}, want)
 		}

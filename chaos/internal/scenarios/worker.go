@@ -69,6 +69,10 @@ func (a *attempt) settle(outcome api.Settlement) {
 	check(errLeaseEnded)
 }
 
+func (a *attempt) renew() {
+	must(a.client.Renew(a.s.ctx, a.TaskID, api.Claim{AgentID: a.agent, Epoch: a.Epoch}))
+}
+
 // fail ends the attempt and its task.
 func (a *attempt) fail(reason string) {
 	a.settle(api.Settlement{Verdict: api.VerdictFail, Error: reason, NoRetry: true})

@@ -20,7 +20,13 @@ func (s *simulation) startScenarios(cfg chaos.ScenarioConfig) {
 		return host.Client(cfg)
 	}
 	cfg.Serve = s.serveOrigin
-	cfg.FormatHeld = func() bool { return s.held.Load() && !s.releasing.Load() }
+	heldFormat := s.heldFormat // only the loop's goroutine may read the field
+	cfg.HeldFormat = func() uint8 {
+		if s.held.Load() && !s.releasing.Load() {
+			return heldFormat
+		}
+		return 0
+	}
 	cfg.Secure = s.c.AdminToken != ""
 	cfg.Report = s.report
 	s.scenarios = chaos.StartScenarios(s.t.Context(), cfg)
