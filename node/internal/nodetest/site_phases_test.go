@@ -8,10 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/quorate/quorate/chaos"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
+	"github.com/quorate/quorate/raftstore"
 )
 
 // These phases of the site simulation follow its faults, because a restart or a repeated request would hide what they
@@ -82,30 +84,89 @@ func (s *siteSimulation) cancelDuringOutage() {
 	s.await("the retention", s.finishLocalTasks())
 	s.await("reading the cancelled tasks", func(ctx context.Context) error { return nodetest.Err(load.Collect(ctx)) })
 	s.checkLoad(load) // a task that retention has deleted counts as lost
+	s.dropCancellations("unwanted", len(keys)/2)
 	s.uplink.Plug()
 	s.endLoads()
 }
 
-// restoreSite loses uploaded effects at the site, whose client then submits them again beside new ones. The hub's ledger
-// has the answers for their verifiers.
+// dropCancellations makes disk space short in one cluster, which must then delete the cancelled tasks that wait for the
+// offline link. The other cluster keeps its own. Each has count such tasks with the target.
+func (s *siteSimulation) dropCancellations(target string, count int) {
+	short, ample, nodes := s.hub, s.site, s.c.Running()
+	if s.rng.IntN(2) == 0 {
+		short, ample, nodes = s.site, s.hub, s.device.Running()
+	}
+	setUsage := func(usage vfs.DiskUsage) {
+		for _, n := range nodes {
+			n.FS.(*vfs.MemFS).TestingSetDiskUsage(usage)
+		}
+	}
+	inState := func(end *chaos.SiteEnd, state string) []api.Task {
+		page, err := end.Client.Tasks(s.t.Context(), api.TaskFilter{FleetID: end.Fleet, Target: target, States: []string{state}})
+		s.must(err)
+		return page.Tasks
+	}
+	logf("space is short in the cluster of the fleet %s", short.Fleet)
+	setUsage(vfs.DiskUsage{AvailBytes: raftstore.DefaultDiskReserve + 1, TotalBytes: 1 << 40}) // new work is still accepted
+	defer setUsage(vfs.DiskUsage{})
+	for deadline := time.Now().Add(time.Minute); len(inState(short, "cancelled")) > 0 && time.Now().Before(deadline); {
+		s.pass(time.Second)
+	}
+	s.expectAtMost("short_disk", "the cancelled tasks that a short disk keeps", len(inState(short, "cancelled")), 0)
+	s.expectAtMost("short_disk", "the cancelled tasks that an ample disk has lost", count-len(inState(ample, "cancelled")), 0)
+	for _, orphan := range inState(ample, "ready") { // the link cancels no copy whose original is missing
+		s.must(nodetest.Err(ample.Client.Cancel(s.t.Context(), orphan.TaskID, "its original was deleted")))
+	}
+}
+
+// restoreSite loses uploaded effects at the site. The hub's ledger has the answers for all verifiers.
 func (s *siteSimulation) restoreSite() {
+	backup := s.device.Backup()
+	verified := s.loseEffects(chaos.SiteBatch{Direction: chaos.SiteUp}, func() {
+		logf("the site is restored")
+		s.device.Restore(node.RestoreConfig{Backup: backup})
+	})
+	if !s.grown { // a node that lacks a shard cannot tell that the hub has never lost history
+		s.expectAtMost("recall", "the verifiers' runs for effects that the hub lacks", verified, 0)
+	}
+	s.device.VerifyLedgers()
+}
+
+// restoreHub loses effects that the hub has sent. The site answers only for those, because an effect that it lacks may
+// have gone to another device.
+func (s *siteSimulation) restoreHub() {
+	backup := s.c.Backup()
+	verified := s.loseEffects(chaos.SiteBatch{Direction: chaos.SiteDown}, func() {
+		logf("the hub is restored")
+		s.endEra()
+		s.beginEra()
+		s.c.Restore(node.RestoreConfig{Backup: backup, ClusterKey: s.c.Key()}, s.era.members...)
+	})
+	s.expectAtMost("recall", "the new effects that the site has answered for", phaseEffects-verified, 0)
+	s.c.VerifyLedgers()
+}
+
+// phaseEffects is the number of lost effects, and of new ones, in loseEffects.
+const phaseEffects = 3
+
+// loseEffects completes effects in the batch's direction, and calls restore to lose them at their origin. It then submits
+// them again beside new ones, and returns how often the verifiers of the new effects have run.
+func (s *siteSimulation) loseEffects(b chaos.SiteBatch, restore func()) (verified int) {
 	ctx := s.t.Context()
 	var lostVerifications, freshVerifications atomic.Int64
 	lost := chaos.NewSiteLoad("lost", s.hub, s.site)
 	fresh := chaos.NewSiteLoad("fresh", s.hub, s.site)
 	defer lost.Work(ctx)()
 	defer fresh.Work(ctx)()
-	backup := s.device.Backup()
-	s.must(nodetest.Err(lost.Submit(ctx, chaos.SiteBatch{Direction: chaos.SiteUp, Effects: 3, Verifications: &lostVerifications})))
+	b.Effects = phaseEffects
+	b.Verifications = &lostVerifications
+	s.must(nodetest.Err(lost.Submit(ctx, b)))
 	s.endLoads(lost)
-	logf("the site is restored")
-	s.device.Restore(node.RestoreConfig{Backup: backup})
-	s.must(nodetest.Err(lost.Submit(ctx, chaos.SiteBatch{Direction: chaos.SiteUp, Lost: true})))
-	s.must(nodetest.Err(fresh.Submit(ctx, chaos.SiteBatch{Direction: chaos.SiteUp, Effects: 3, Verifications: &freshVerifications})))
+	restore()
+	s.must(nodetest.Err(lost.Submit(ctx, chaos.SiteBatch{Direction: b.Direction, Lost: true})))
+	b.Verifications = &freshVerifications
+	s.must(nodetest.Err(fresh.Submit(ctx, b)))
 	s.endLoads(lost, fresh)
-	s.expectAtMost("recall", "the verifiers' runs for effects that the hub has completed", int(lostVerifications.Load()), 0)
-	if !s.grown { // a node that lacks a shard cannot tell that the hub has never lost history
-		s.expectAtMost("recall", "the verifiers' runs for effects that the hub lacks", int(freshVerifications.Load()), 0)
-	}
-	s.device.VerifyLedgers()
+	s.expectAtMost("recall", "the verifiers' runs for effects that their receiver has completed", int(lostVerifications.Load()), 0)
+	return int(freshVerifications.Load())
 }

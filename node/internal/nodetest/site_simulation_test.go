@@ -35,7 +35,9 @@ import (
 //
 //   - round_trips: An upload does not take the five requests of an effect.
 //   - oversized: An input above the site's limit does not cross the line.
-//   - recall: After a site's restore, the hub answers for the verifiers of uploaded effects.
+//   - recall: After a restore of either cluster, the other answers for the verifiers of the effects that it has
+//     completed. Only a hub answers for those that it lacks.
+//   - short_disk: A cancelled task waits for its offline link only while its own cluster has enough disk space.
 
 const (
 	siteName     = "shop-7"
@@ -98,12 +100,17 @@ func TestSiteSimulation(t *testing.T) {
 		s.underFaults(*duration / 3)
 		s.checkEnd()
 		s.measureLine()
-		if seed%2 == 1 { // each takes over a minute
-			s.cancelDuringOutage()
-		} else {
+		switch seed % 4 { // each of these phases takes over a minute
+		case 0:
 			s.restoreSite()
+			s.replaceDevice()
+		case 2:
+			s.replaceDevice() // its effects must cross without a verification
+			s.restoreHub()
+		default:
+			s.cancelDuringOutage()
+			s.replaceDevice()
 		}
-		s.replaceDevice()
 	})
 }
 
