@@ -324,7 +324,7 @@ func replayLog(t *testing.T, r *rand.Rand, log [][]byte, at []shard.At) *replica
 		}
 		changed[i] = uninterrupted.s.Changed()
 		for _, e := range wantEvents[i] {
-			follow(t, lives, e)
+			follow(t, lives, e, uninterrupted.s.losses.Last().EpochFloor)
 		}
 		if i%16 == 0 {
 			digests[i] = uninterrupted.s.Digest()
@@ -436,8 +436,8 @@ type life struct {
 	expiredHolder string // the agent of the last attempt, if its lease has expired
 }
 
-// follow checks a task's lifecycle invariants using only its events.
-func follow(t *testing.T, lives map[shard.TaskID]*life, e Event) {
+// follow checks a task's lifecycle invariants using only its events. floor is the epoch floor of the shard's latest restore, or 0.
+func follow(t *testing.T, lives map[shard.TaskID]*life, e Event, floor uint64) {
 	t.Helper()
 	l := lives[e.ID]
 	if l == nil {
@@ -453,7 +453,7 @@ func follow(t *testing.T, lives map[shard.TaskID]*life, e Event) {
 	switch {
 	case e.From != l.state:
 		t.Fatalf("%s: leaves %s, was in %s", e.ID, e.From, l.state)
-	case l.state.Terminal() && !follows(l.state, &e):
+	case l.state.Terminal() && !follows(l.state, &e, floor):
 		t.Fatalf("%s: from %s to %s", e.ID, l.state, e.State)
 	case reusesEpoch && !isLateResult || e.Epoch < l.epoch:
 		t.Fatalf("%s: epoch %d after %d", e.ID, e.Epoch, l.epoch)
@@ -469,9 +469,12 @@ func follow(t *testing.T, lives map[shard.TaskID]*life, e Event) {
 
 // follows reports whether e is a valid exit from a terminal state: a retry, a rollback, or the
 // resolution of a failed rollback.
-func follows(from shard.State, e *Event) bool {
-	if e.State == shard.StateSubmitted { // it waits for its dependencies again
-		return e.Epoch == 0 && from != shard.StateCompleted
+func follows(from shard.State, e *Event, floor uint64) bool {
+	if e.State == shard.StateSubmitted { // it waits for its dependencies again, unless a lease has raised its epoch
+		return e.Epoch <= floor && from != shard.StateCompleted
+	}
+	if e.State == shard.StateUnknown { // the lost history may have retried the effect too
+		return floor > 0 && (from == shard.StateFailed || from == shard.StateCancelled || from == shard.StateTimedOut)
 	}
 	switch from {
 	case shard.StateCompleted:
