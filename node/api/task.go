@@ -203,6 +203,8 @@ type Settlement struct {
 
 	Outage bool `json:"outage,omitempty" doc:"With fail or unknown: a service that the task calls is unavailable. A task without a retry policy is then retried for 30 minutes, an exactly_once task only if its effect did not happen. Ledger format 6"`
 
+	Limited bool `json:"limited,omitempty" doc:"With release: the delay is that of a limit that has refused a proxied call. A node that does not know that limit shortens the delay to 30 s. Ledger format 9"`
+
 	OutputPatch string `json:"output_patch,omitempty" doc:"Set by quorate agent run: the difference between the result and the command's output. Not stored with release, below ledger format 8, or above 4 KiB plus half the size of the result"`
 }
 

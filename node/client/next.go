@@ -19,6 +19,7 @@ type settleAndLease struct {
 	NotDone           bool            `json:"not_done,omitempty"`
 	Unreadable        bool            `json:"unreadable,omitempty"`
 	Outage            bool            `json:"outage,omitempty"`
+	Limited           bool            `json:"limited,omitempty"`
 	RetryAfterSeconds float64         `json:"retry_after_seconds,omitempty"`
 	Next              api.NextRequest `json:"next"`
 }
@@ -41,7 +42,7 @@ func (c *Client) SettleAndLease(ctx context.Context, agentID string, s api.Settl
 		return c.settleThenLease(ctx, agentID, s, next) // the node explains the invalid verdict
 	}
 	body := settleAndLease{AgentID: agentID, Epoch: s.Epoch, Result: s.Result, Error: s.Error, NoRetry: s.NoRetry,
-		InDoubt: s.Verdict == api.VerdictUnknown, NotDone: s.NotDone, Unreadable: s.Unreadable, Outage: s.Outage, RetryAfterSeconds: s.RetryAfterSeconds, Next: next}
+		InDoubt: s.Verdict == api.VerdictUnknown, NotDone: s.NotDone, Unreadable: s.Unreadable, Outage: s.Outage, Limited: s.Limited, RetryAfterSeconds: s.RetryAfterSeconds, Next: next}
 	v, err := post[api.SettleVerdict](ctx, c, requestTimeout+seconds(max(next.WaitSeconds, 0)), "/v1/tasks/"+segment(s.TaskID)+"/"+verb, body)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == "unknown_field" {
 		return c.settleThenLease(ctx, agentID, s, next)

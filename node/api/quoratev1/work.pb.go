@@ -278,6 +278,7 @@ type Settlement struct {
 	Unreadable        bool                   `protobuf:"varint,11,opt,name=unreadable,proto3" json:"unreadable,omitempty"`                                           // with failed: this worker's code cannot read the task, so other capable workers try first
 	Outage            bool                   `protobuf:"varint,12,opt,name=outage,proto3" json:"outage,omitempty"`                                                   // with failed: a service is unavailable, so a task without a retry policy is retried for 30 minutes
 	OutputPatch       string                 `protobuf:"bytes,13,opt,name=output_patch,json=outputPatch,proto3" json:"output_patch,omitempty"`                       // set by quorate agent run: the difference between the result and the command's output
+	Limited           bool                   `protobuf:"varint,14,opt,name=limited,proto3" json:"limited,omitempty"`                                                 // with release: the delay is that of a limit that has refused a proxied call; a node that does not know that limit shortens it to 30 s
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -401,6 +402,13 @@ func (x *Settlement) GetOutputPatch() string {
 		return x.OutputPatch
 	}
 	return ""
+}
+
+func (x *Settlement) GetLimited() bool {
+	if x != nil {
+		return x.Limited
+	}
+	return false
 }
 
 // SessionResponse may set any combination of fields.
@@ -1977,7 +1985,7 @@ const file_work_proto_rawDesc = "" +
 	"\x05Claim\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\bprogress\x18\x03 \x01(\fR\bprogress\"\xf7\x02\n" +
+	"\bprogress\x18\x03 \x01(\fR\bprogress\"\x91\x03\n" +
 	"\n" +
 	"Settlement\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x14\n" +
@@ -1995,7 +2003,8 @@ const file_work_proto_rawDesc = "" +
 	"unreadable\x18\v \x01(\bR\n" +
 	"unreadable\x12\x16\n" +
 	"\x06outage\x18\f \x01(\bR\x06outage\x12!\n" +
-	"\foutput_patch\x18\r \x01(\tR\voutputPatch\"\x87\x02\n" +
+	"\foutput_patch\x18\r \x01(\tR\voutputPatch\x12\x18\n" +
+	"\alimited\x18\x0e \x01(\bR\alimited\"\x87\x02\n" +
 	"\x0fSessionResponse\x12-\n" +
 	"\awelcome\x18\x01 \x01(\v2\x13.quorate.v1.WelcomeR\awelcome\x12&\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x10.quorate.v1.TaskR\x05tasks\x12-\n" +

@@ -93,7 +93,7 @@ func (m *SessionRequest) from(x *pb.SessionRequest) {
 	for i := range m.Settle {
 		s := x.Settle[i]
 		m.Settle[i] = api.Settlement{TaskID: s.TaskId, Epoch: s.Epoch, Verdict: verdictOf(s.Failed || s.NotDone, s.InDoubt, s.Release),
-			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry, NotDone: s.NotDone, Unreadable: s.Unreadable, Outage: s.Outage, OutputPatch: s.OutputPatch, RetryAfterSeconds: s.RetryAfterSeconds}
+			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry, NotDone: s.NotDone, Unreadable: s.Unreadable, Outage: s.Outage, Limited: s.Limited, OutputPatch: s.OutputPatch, RetryAfterSeconds: s.RetryAfterSeconds}
 	}
 	x.Settle = nil
 	proto.Reset(&m.SessionRequest)
@@ -105,7 +105,7 @@ func (m *SessionRequest) message() *pb.SessionRequest {
 	for i := range m.Settle {
 		s := &m.Settle[i]
 		x.Settle = append(x.Settle, &pb.Settlement{TaskId: s.TaskID, Epoch: s.Epoch, Failed: s.Verdict != "complete", InDoubt: inDoubt(s),
-			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry, NotDone: s.NotDone, Unreadable: s.Unreadable, Outage: s.Outage, OutputPatch: s.OutputPatch, Release: s.Verdict == api.VerdictRelease, RetryAfterSeconds: s.RetryAfterSeconds})
+			Result: s.Result, Error: s.Error, NoRetry: s.NoRetry, NotDone: s.NotDone, Unreadable: s.Unreadable, Outage: s.Outage, Limited: s.Limited, OutputPatch: s.OutputPatch, Release: s.Verdict == api.VerdictRelease, RetryAfterSeconds: s.RetryAfterSeconds})
 	}
 	return x
 }

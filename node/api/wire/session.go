@@ -53,6 +53,7 @@ func (m *SessionRequest) append(dst []byte) ([]byte, error) {
 		w.bool(11, s.Unreadable)
 		w.bool(12, s.Outage)
 		w.text(13, s.OutputPatch)
+		w.bool(14, s.Limited)
 		w.close(at)
 	}
 	return w.b, w.err()
@@ -109,6 +110,8 @@ func readSettlement(s *api.Settlement, b []byte) error {
 			s.Outage = f.num != 0
 		case 13<<3 | lengthDelimited:
 			s.OutputPatch = f.text()
+		case 14<<3 | number:
+			s.Limited = f.num != 0
 		}
 	}
 	s.Verdict = verdictOf(failed || s.NotDone, doubt, release)

@@ -42,6 +42,7 @@ func (a *Attempt) failure(err, cause error) api.Settlement {
 		a.app.log.Warn("the attempt failed", "layer", "L1", "task", a.ID, "attempt", a.Number, "error", err)
 	}
 	if !a.isEffect() || s.NotDone {
+		s.Limited = isLimited(&s, err, &a.lease)
 		return s
 	}
 	// The cluster would verify a release at once, and before format 6 retry a failure that has no verifier.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/internal/causes"
 	"github.com/quorate/quorate/node/internal/outage"
@@ -31,6 +32,14 @@ func limitWait(h http.Header) error {
 		return client.Release(errToolLimit, delay)
 	}
 	return errToolLimit
+}
+
+// limitedFormat is the first ledger format whose nodes all accept [api.Settlement].Limited.
+const limitedFormat = 9
+
+// isLimited reports whether s, which was made from err, is a release for a refused tool call and may say so.
+func isLimited(s *api.Settlement, err error, l *api.Lease) bool {
+	return s.Verdict == api.VerdictRelease && l.LedgerFormat >= limitedFormat && causes.Is(err, errToolLimit)
 }
 
 // toolWaitIn returns the wait for a tool that has caused err, or nil. The call may have had another step's context.

@@ -310,6 +310,7 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	if r.mu.fatal != nil {
 		r.log.Warn("this code cannot run the task", "layer", "L1", "task", r.Lease.TaskID, "error", r.mu.fatal)
 		s.Result, s.Error, s.NoRetry, s.NotDone = nil, r.mu.fatal.Error(), true, false
+		s.Limited = false
 		if s.Verdict = api.VerdictUnknown; !api.ExactlyOnce(r.Lease.Guarantee) {
 			s.Verdict, s.RetryAfterSeconds = api.VerdictFail, 0
 			s.Unreadable = r.mu.unreadable
@@ -317,6 +318,7 @@ func (r *run) Finish(s *api.Settlement) (report bool) {
 	} else if r.mu.release != nil {
 		released := client.Failure(r.mu.release, nil)
 		released.TaskID, released.Epoch = s.TaskID, s.Epoch
+		released.Limited = isLimited(&released, r.mu.release, r.Lease)
 		*s = released
 	} else if e := r.misfit.Load(); e != nil && strings.Contains(s.Error, e.Error()) {
 		s.Unreadable = r.protocol2 && s.NoRetry && !r.isEffect()

@@ -161,6 +161,8 @@ class InDoubtError(Exception):
 class ReleaseError(Exception):
     """Returns the task to the queue without using an attempt. An effect is verified first, unless not_done is set."""
 
+    _is_limited = False  # the delay is that of a limit that has refused a tool call
+
     def __init__(self, reason: str = "the task was released", *, after: Duration = 0, not_done: bool = False) -> None:
         super().__init__(reason)
         self.after, self.not_done = seconds(after), not_done

@@ -3,7 +3,6 @@ package credential
 import (
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/quorate/quorate/ledger"
@@ -17,10 +16,6 @@ const (
 	wakeBatch      = 256
 	recordedMillis = 1000 // by then, an account includes the calls that caused a rejection
 )
-
-// toolLimitError is the error with which every SDK releases a task whose tool call a limit has refused. A node that knows
-// the limit appends it.
-const toolLimitError = "a limit has refused a tool call"
 
 func (n *Credentials) wakeTasks() {
 	var searchedBudgets *[]*control.Budget
@@ -62,17 +57,12 @@ func (n *Credentials) wakeCommands(m *route.TaskMachine) (list []ledger.Command)
 		if limit.Budget == "" {
 			limit, _ = lease.QuotedLimit(t.Error)
 		}
-		isLifted := limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit, &t)
-		if isLifted || limit.Budget == "" && awaitsUnknownLimit(&t) {
+		if limit.Budget != "" && t.UpdatedMillis+recordedMillis <= n.LedgerMillis() && !n.spent(limit, &t) {
 			list = append(list, &task.Wake{ID: id, Epoch: t.Epoch})
 		}
 	}
 	return list
 }
-
-// awaitsUnknownLimit reports whether an SDK has released a task for a refused tool call, and the node that took the release
-// did not know of that refusal, as after a restart. Only another call can tell whether the limit still applies.
-func awaitsUnknownLimit(t *task.Task) bool { return strings.HasSuffix(t.Error, toolLimitError) }
 
 func (n *Credentials) spent(limit task.SpentLimit, t *task.Task) (spent bool) {
 	now, customer := n.LedgerMillis(), ledger.DecodeProvenance(t.Spec.Provenance).Customer

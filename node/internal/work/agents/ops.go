@@ -30,6 +30,7 @@ type settleOne struct {
 	RetryAfterSeconds float64 `json:"retry_after_seconds,omitempty" doc:"With fail or release: minimum delay before the next attempt; at most one year"`
 	Unreadable        bool    `json:"unreadable,omitempty" doc:"With fail: this worker's code cannot read the task's input or steps. Other capable workers try first, and no attempt is used. Step protocol 2"`
 	Outage            bool    `json:"outage,omitempty" doc:"With fail or unknown: a service that the task calls is unavailable. A task without a retry policy is then retried for 30 minutes, an exactly_once task only if its effect did not happen. Ledger format 6"`
+	Limited           bool    `json:"limited,omitempty" doc:"With release: the delay is that of a limit that has refused a proxied call. A node that does not know that limit shortens the delay to 30 s. Ledger format 9"`
 
 	Next *api.NextRequest `json:"next,omitempty" doc:"Lease the agent's next tasks once this one is settled, as POST /v1/leases does"`
 }
@@ -141,7 +142,7 @@ func settleHandler(verdict string) func(*ops.Table, context.Context, ops.ByID[se
 			as = api.VerdictUnknown
 		}
 		s := api.Settlement{TaskID: in.ID, AgentID: b.AgentID, Epoch: b.Epoch,
-			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds, Unreadable: b.Unreadable, Outage: b.Outage}
+			Verdict: as, Result: b.Result, Error: b.Error, NoRetry: b.NoRetry, NotDone: b.NotDone, RetryAfterSeconds: b.RetryAfterSeconds, Unreadable: b.Unreadable, Outage: b.Outage, Limited: b.Limited}
 		if b.Next == nil {
 			return SettleTask(ctx, t, s)
 		}

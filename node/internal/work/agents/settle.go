@@ -405,7 +405,22 @@ func (n *Agents) deferThrottled(ctx context.Context, agent string, list []api.Se
 			s.Verdict, s.Result = api.VerdictRelease, nil
 		}
 	}
+	shortenUnknownLimits(list, spent)
 	return spent
+}
+
+// maxUnknownLimitSeconds is the longest delay of a release for a limit that this node does not know.
+const maxUnknownLimitSeconds = 30
+
+// shortenUnknownLimits caps the delay of each release for a limit that is not in blamed, as after a restart. Such a task
+// records no budget, so no raise can wake it. Only another call can tell whether the limit still applies.
+func shortenUnknownLimits(list []api.Settlement, blamed map[int]task.SpentLimit) {
+	for i := range list {
+		s := &list[i]
+		if _, isKnown := blamed[i]; s.Limited && s.Verdict == api.VerdictRelease && !isKnown {
+			s.RetryAfterSeconds = min(s.RetryAfterSeconds, maxUnknownLimitSeconds)
+		}
+	}
 }
 
 // liftedDelaySeconds is the shortest delay that still makes a settlement a deferral.

@@ -73,7 +73,9 @@ def _ending(reason: object, delay_ms: object) -> ReleaseError | None:
     if reason != "limit":
         return None
     if str(delay_ms).isdecimal():
-        return ReleaseError(_LIMIT_ERROR, after=int(str(delay_ms)) / 1000)
+        release = ReleaseError(_LIMIT_ERROR, after=int(str(delay_ms)) / 1000)
+        release._is_limited = True
+        return release
     return ToolWait(_LIMIT_ERROR)  # it never ends by itself, so the cluster fails the task with the remedy
 
 

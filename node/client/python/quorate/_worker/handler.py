@@ -42,6 +42,7 @@ from .._transport.link import test_cluster
 from .._transport.outages import MAX_RESET_SECONDS
 
 MIN_DELAY, MAX_DELAY = 0.001, 365 * 24 * 3600  # without a delay, a released best_effort task would fail
+LIMITED_FORMAT = 9  # the first ledger format whose nodes all accept "limited" in a release
 
 Settlement = dict[str, Any]
 
@@ -246,6 +247,8 @@ def failure(attempt: Attempt, error: BaseException) -> Settlement:
     if isinstance(error, ToolWait):
         return {"verdict": "fail", "error": str(error)}
     if isinstance(error, ReleaseError):
+        if error._is_limited and attempt.lease.get("ledger_format", 0) >= LIMITED_FORMAT:
+            settlement["limited"] = True
         return {**settlement, "verdict": "release", "retry_after_seconds": min(max(error.after, MIN_DELAY), MAX_DELAY)}
     if reason == STOPPED:
         return {**settlement, "verdict": "release"}

@@ -16,6 +16,7 @@ export const waitHeader = "quorate-wait"; // "approval", "limit" or "outage"
 const waitMeta = "dev.quorate/wait"; // the same, in a tool's result
 const errorMeta = "dev.quorate/error";
 const limitError = "a limit has refused a tool call";
+const limitedFormat = 9; // the first ledger format whose nodes all accept "limited" in a release
 
 /** The server has refused a call because it no longer knows the session, as after a restart. */
 export const sessionEnded = Symbol("session ended");
@@ -28,8 +29,13 @@ const reasons = new WeakMap<Frame, unknown>();
 export async function noteWait(frame: Frame, reason: unknown, delayMs: number): Promise<void> {
   if (!frame.attempt.releasable) return;
   if (reason === "approval") await endAttempt(frame, { verdict: "fail", error: "a tool call needs approval" });
-  if (reason === "limit") await endAttempt(frame, delayMs > 0 ? release(limitError, delayMs) : { verdict: "fail", error: limitError });
+  if (reason === "limit") await endAttempt(frame, delayMs > 0 ? limitRelease(frame, delayMs) : { verdict: "fail", error: limitError });
   reasons.set(frame, reason);
+}
+
+function limitRelease(frame: Frame, delayMs: number): Settlement {
+  const settlement = release(limitError, delayMs);
+  return (frame.attempt.lease.ledger_format ?? 0) >= limitedFormat ? { ...settlement, limited: true } : settlement;
 }
 
 /** Does the same for the result of an MCP client that lacks the SDK's fetch. */

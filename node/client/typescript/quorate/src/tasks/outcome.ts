@@ -22,6 +22,7 @@ export interface Settlement {
   need?: number;
   unreadable?: boolean;
   outage?: boolean;
+  limited?: boolean;
   input?: unknown;
   withdrawn?: string[];
 }
