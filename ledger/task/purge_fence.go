@@ -13,6 +13,7 @@ import (
 // a task, the purge therefore fences the fleet in every shard. Invariants, since format 9:
 //
 //   - The fence applies to parents that are no newer than the fleet's newest task, so it spares a later fleet of that name.
+//   - It applies to children that were requested before it, so it spares a workflow that is retried after an interrupted purge.
 //   - A fenced Spawn is postponed, and not rejected. Its sender keeps the letter, whereas nobody repeats a duplicate. A
 //     wrong clock can therefore delay a child, but cannot lose it.
 //   - The fence lasts for the shortest retention of a task, which is as long as any other child outlives its Spawn.
@@ -23,7 +24,7 @@ const PurgeFenceMillis = 60_000
 // prefixPurgeFences starts the row that lists a shard's purge fences.
 const prefixPurgeFences = 'U'
 
-// FencePurge makes a shard answer [shard.NotDue] to each [Spawn] that would create a child for one of a fleet's present tasks.
+// FencePurge makes a shard answer [shard.NotDue] to each earlier [Spawn] that would create a child for a fleet's present tasks.
 // Propose it when those have finished, and the shards have delivered their messages.
 type FencePurge struct {
 	Fleet        string
@@ -72,22 +73,24 @@ func (t *Tasks) loadPurgeFences() error {
 
 // receiveSpawn applies a Spawn from another shard.
 func (t *Tasks) receiveSpawn(c *Spawn) shard.Outcome {
-	isFenced := func(f purgeFence) bool {
-		return t.now < f.untilMillis && c.Parent.Millis() <= f.newestMillis && f.fleet == fleetHash(c.childFleet())
-	}
-	if slices.ContainsFunc(t.purgeFences, isFenced) {
-		return shard.Outcome{Code: shard.NotDue, ID: c.Parent, Detail: "the parent predates a purge of the child's fleet"}
+	if slices.ContainsFunc(t.purgeFences, func(f purgeFence) bool { return t.now < f.untilMillis && f.covers(c) }) {
+		return shard.Outcome{Code: shard.NotDue, ID: c.Parent, Detail: "the message predates a purge of the child's fleet"}
 	}
 	return t.spawn(c)
 }
 
-// childFleet returns the fleet of the child that the message would create, or "".
-func (c *Spawn) childFleet() string {
-	switch task, _ := DecodeCommand(c.Task); task := task.(type) {
-	case *Submit:
-		return task.Spec.Fleet
-	case *Declare:
-		return task.Spec.Fleet
+func (f purgeFence) covers(c *Spawn) bool {
+	if c.Parent.Millis() > f.newestMillis {
+		return false
 	}
-	return ""
+	isEarlierChild := func(id shard.TaskID, s *Spec) bool {
+		return id.Millis() <= max(f.newestMillis, f.untilMillis-PurgeFenceMillis) && fleetHash(s.Fleet) == f.fleet
+	}
+	switch child, _ := DecodeCommand(c.Task); child := child.(type) {
+	case *Submit:
+		return isEarlierChild(child.ID, &child.Spec)
+	case *Declare:
+		return isEarlierChild(child.ID, &child.Spec)
+	}
+	return false
 }

@@ -65,7 +65,7 @@ func TestRepairCountsKeysThatLeaveNoTrace(t *testing.T) {
 func TestPurgeFenceSurvivesARestartAndExpires(t *testing.T) {
 	p := newReplica(t)
 	now := int64(1_790_000_000_000)
-	var index uint64
+	var index, children uint64
 	apply := func(want shard.Code, c shard.Command) {
 		t.Helper()
 		index++
@@ -73,13 +73,15 @@ func TestPurgeFenceSurvivesARestartAndExpires(t *testing.T) {
 			t.Fatalf("%T has the outcome %+v, want %v", c, o, want)
 		}
 	}
-	spawn := func(fleet string, parentMillis int64) *Spawn {
+	spawn := func(fleet string, parentMillis, childMillis int64) *Spawn {
 		spec := testSpec()
 		spec.Fleet = fleet
-		child := submitOf(shard.NewTaskID(1, parentMillis, uint64(len(fleet))), spec)
+		children++
+		child := submitOf(shard.NewTaskID(1, childMillis, children), spec)
 		return &Spawn{StepRef: StepRef{shard.NewTaskID(2, parentMillis, 1), "child", 1}, Task: child.Append(nil)}
 	}
-	fence := &FencePurge{Fleet: "shop", NewestMillis: now}
+	newest := now - 2
+	fence := &FencePurge{Fleet: "shop", NewestMillis: newest}
 	apply(shard.UpgradeNotFinished, fence)
 	apply(shard.OK, &shard.AuditFormat{Version: shard.AuditFormatNow})
 	apply(shard.OK, &shard.Format{Version: shard.Format9})
@@ -93,9 +95,10 @@ func TestPurgeFenceSurvivesARestartAndExpires(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	late := spawn("shop", now)
-	apply(shard.OK, spawn("neighbor", now))
-	apply(shard.OK, spawn("shop", now+1))
+	late := spawn("shop", newest, now)
+	apply(shard.OK, spawn("neighbor", newest, now))
+	apply(shard.OK, spawn("shop", newest+1, now)) // the next tenant's clock is behind
+	apply(shard.OK, spawn("shop", newest, now+1)) // a workflow has survived an interrupted purge, and is retried
 	now += PurgeFenceMillis - 1
 	apply(shard.NotDue, late)
 	now++
