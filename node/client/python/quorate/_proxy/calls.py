@@ -77,7 +77,7 @@ class Route:
         step = self.step if self.step and (not self.step.ended or is_unwinding(self.step)) else None
         other = attempt_of(inferred)
         if other is owner:
-            return step if step and self._is_job(inferred, source) else inferred
+            return step if step and owner.unwind_waits and self._is_job(inferred, source) else inferred
         if other and self._is_cached(owner, other, source):
             return inferred
         return step or owner

@@ -17,6 +17,7 @@ from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
 
 import quorate
+from quorate._proxy.calls import Exchange
 from quorate._proxy import tool_waits
 from quorate._proxy.wait_checks import WaitCheck
 from quorate._steps import store
@@ -531,6 +532,32 @@ class Queues(Case):
         self.allow(2)
         self.raise_budget_twice(self.start_map(item, EIGHT))
         self.assertTrue(consumer.thread.is_alive())
+
+    def test_without_unwinding_a_consumers_call_waits_in_place(self) -> None:
+        self.app = quorate.App(unwind_waits=False)
+        send = Exchange.send
+
+        async def note_refusal(*arguments: Any) -> Any:
+            response = await send(*arguments)
+            if "quorate-wait" in response.headers:
+                self.was_refused.set()
+            return response
+
+        async def handler(t: quorate.AsyncContext) -> list[Any]:
+            async with queued() as run:
+
+                async def item(amount: int) -> str:
+                    client = t.proxy(self.crm).async_http_client()
+                    return text(await run(lambda: client.post(**message(amount))))
+
+                return await t.map("refunds", item, EIGHT)
+
+        self.enterContext(mock.patch.object(Exchange, "send", note_refusal))
+        self.allow(2)
+        handle = self.start(handler)
+        self.assertTrue(self.was_refused.wait(TIMEOUT))
+        self.allow(1000)
+        self.expect_refunds(handle, EIGHT)
 
     def test_a_consumer_thread_serves_other_tasks_during_an_approval(self) -> None:
         consumer = Consumer()
