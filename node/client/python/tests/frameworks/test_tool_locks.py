@@ -17,8 +17,8 @@ from mcp import ClientSession
 from mcp.client.streamable_http import streamable_http_client
 
 import quorate
-from quorate._proxy.calls import Exchange
 from quorate._proxy import tool_waits
+from quorate._proxy.calls import Exchange
 from quorate._proxy.wait_checks import WaitCheck
 from quorate._steps import store
 from quorate._tasks.attempt import Attempt
