@@ -228,6 +228,9 @@ const renderedStepBytes = 256
 
 // read returns steps. The read is linearizable, or at least as new as q.MinSeq if that is set, unless ctx allows
 // stale reads.
+//
+// Seq counts only new and finished steps. A replica with the same Seq may lack a retry, which deletes steps and marks
+// children as unreached, so a read of a task's whole history must not set MinSeq.
 func (s *Service) read(ctx context.Context, q readRequest) (readResponse, error) {
 	if m := s.TaskShard(q.ID.Shard()); m != nil && q.MinSeq > 0 {
 		if r, err := readReplica(m, &q); err == nil && r.Seq >= q.MinSeq {
@@ -361,7 +364,7 @@ func (s *Service) Outline(ctx context.Context, id string) (all []api.Step, err e
 		if !r.More {
 			return all, nil
 		}
-		q.After, q.MinSeq = uint32(r.Next), r.Seq
+		q.After = uint32(r.Next)
 	}
 }
 
