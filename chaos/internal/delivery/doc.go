@@ -32,7 +32,8 @@
 //   - partial: "partial" starts the rollback hook. Without that hook, the task waits for a person.
 //   - inconclusive: After any other answer, the task waits for a person.
 //   - early_no: A "no" before the end of a silent holder's lease does not count, and the cluster verifies again.
-//   - retry_after: A "no" before the retry_after_seconds of an unknown outcome does not count either.
+//   - retry_after: A "no" before the retry_after_seconds of an unknown outcome does not count either. While all clocks
+//     are right, that includes the two seconds that the cluster adds.
 //   - hook_retry: A verifier that fails is retried, and its failure is no evidence.
 //
 // # Rules of repetition

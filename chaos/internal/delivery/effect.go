@@ -25,17 +25,30 @@ type effect struct {
 type holder struct {
 	epoch       uint64
 	activeUntil time.Time // a verifier's earlier "no" is no evidence
+	postponed   bool      // the cluster has acknowledged its retry_after_seconds
 	cleared     bool      // it or a person has stated that it did nothing
 }
 
+// clockAllowance is the time that the cluster adds to retry_after_seconds, in case its clock steps forward.
+const clockAllowance = 2 * time.Second
+
+// evidenceFrom returns the time from which a verifier's "no" may count. A wrong clock can use up the allowance.
+func (h *holder) evidenceFrom(clocksAreRight bool) time.Time {
+	if h.postponed && clocksAreRight {
+		return h.activeUntil.Add(clockAllowance)
+	}
+	return h.activeUntil
+}
+
 // effectLeased checks that no earlier holder can have acted, and then performs the new holder's attempt.
-func (j *job) effectLeased(now time.Time, epoch uint64, until time.Time) *api.Settlement {
+func (j *job) effectLeased(now time.Time, epoch uint64, until time.Time, clocksAreRight bool) *api.Settlement {
 	if !j.approved {
 		j.violation(ruleApproval, "is leased without an approval")
 	}
 	for _, h := range j.holders {
-		if h.epoch < epoch && !h.cleared && j.lastNo.Add(clockResolution).Before(h.activeUntil) {
-			j.violation(j.rule, "runs again without evidence about epoch %d, whose holder could act until %s", h.epoch, h.activeUntil.Format("15:04:05.000"))
+		from := h.evidenceFrom(clocksAreRight)
+		if h.epoch < epoch && !h.cleared && j.lastNo.Add(clockResolution).Before(from) {
+			j.violation(j.rule, "runs again without evidence about epoch %d, for which a no counts from %s", h.epoch, from.Format("15:04:05.000"))
 		}
 	}
 	if !now.Before(until) || epoch <= j.stopped {
@@ -63,10 +76,11 @@ func (j *job) notDone(epoch uint64) *api.Settlement {
 }
 
 // mayActUntil records the time until which the cluster knows that a holder's request may be in flight.
-func (j *job) mayActUntil(epoch uint64, until time.Time) {
+func (j *job) mayActUntil(epoch uint64, until time.Time, postponed bool) {
 	for _, h := range j.holders {
 		if h.epoch == epoch {
 			h.activeUntil = until
+			h.postponed = postponed
 		}
 	}
 	j.noteEarlyNo()

@@ -89,7 +89,7 @@ func (j *job) leased(now time.Time, lease *api.Lease, until time.Time, clocksAre
 	j.note(now, "attempt %d has the epoch %d until %s", lease.Attempt, lease.Epoch, until.Format("15:04:05.000"))
 	j.identify(lease.TaskID)
 	if j.isEffect() {
-		return j.effectLeased(now, lease.Epoch, until)
+		return j.effectLeased(now, lease.Epoch, until, clocksAreRight)
 	}
 	if earliest, known := j.retryAt[lease.Attempt]; known && clocksAreRight {
 		j.checks.Checked(ruleBackoff)
@@ -137,7 +137,7 @@ func (j *job) settled(now, sent time.Time, attempt int, s *api.Settlement) {
 	case s.Verdict == api.VerdictComplete:
 		j.completed = string(s.Result)
 	case j.isEffect():
-		j.mayActUntil(s.Epoch, sent.Add(delay))
+		j.mayActUntil(s.Epoch, sent.Add(delay), delay > 0)
 	default:
 		j.retryAt[attempt+1] = sent.Add(max(delay, backoff(j.spec.RetryPolicy, attempt)))
 		j.occurred(holderFailed)
