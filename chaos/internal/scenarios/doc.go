@@ -62,13 +62,15 @@
 //   - election: A fleet keeps its leader until that resigns, and the next has a higher term.
 //   - settings: A record of the control shard has its last value.
 //   - pool, isolation: Other fleets' agents and tokens, and revoked tokens, reach nothing of a fleet.
+//   - purge-fence: A late cross-shard message creates no child of a purged fleet.
 //   - held-format: The requests of formats 8 and 9 are refused while an older format is held, and accepted afterwards.
-//     Before format 8, an output patch is dropped.
+//     Before format 8, an output patch is dropped. The proxy serves no call that names a customer before format 9.
 //   - direct-call: Only a submitter names a customer, whose plan and override then apply. A wait check sees both, and is
 //     not forwarded.
 //   - mcp-session: A spent budget admits a task's handshake, pings and lists, but no list request without a task.
 //   - wait-check: The check of a tool call reports a wait until its pause is resumed, or its request is approved.
 //   - tool-wait: A refused tool call releases its task, unless the next attempt would repeat a model call or a tool call.
+//   - broken-origin: If the origin closes its connection without a response, the proxy's error has same_key.
 //   - prices: A call costs the price of its service tier, or of its seconds of audio.
 //   - schedule-times: Each time fires once, except those of a pause and those after a deletion.
 //   - schedule-missed, schedule-overlap: Each time has one recorded outcome, and none fires beside an open task.
@@ -76,6 +78,7 @@
 //   - schedule-backfill: A past time that is triggered has one task, with the schedule's customer.
 //   - schedule-restored: A time that a restore has skipped is listed until it is triggered or dismissed.
 //   - verification-end: Ending the verification period releases new effects, but none that a restored task is or causes.
+//   - retry-after-restored: A restore does not shorten the retry_after_seconds of an unknown effect.
 //   - link-payload, link-retry, link-cancel: A task has one copy, and both end alike.
 //   - link-oversized: An input or a result above its destination's limit fails the task.
 //   - link-refused-result: An effect, or a retried copy, with such a result completes its original with result_refused.

@@ -29,6 +29,9 @@ func (s *scenario) heldFormat() {
 		if held < ledger.Format8 {
 			s.expectDroppedPatch()
 		}
+		if s.load.cfg.Secure && held >= ledger.Format7 {
+			s.expectRefusedCustomer()
+		}
 	}
 	s.awaitNewestFormat()
 	for feature, request := range requests {
@@ -69,8 +72,23 @@ func (s *scenario) expectDroppedPatch() {
 	}
 }
 
+// expectRefusedCustomer sends a proxied call that names a customer, whose costs the ledger cannot record yet.
+func (s *scenario) expectRefusedCustomer() {
+	credential := must(s.admin.PutCredential(s.ctx, s.credential("early"))).Name
+	request := s.backend("web", api.RoleAgent, api.RoleSubmitter).naming("ann").request(credential+chatPath, chat("ann", ""))
+	request.final = upgradeNotFinished
+	code := s.sendPlain(request).code
+	for code != upgradeNotFinished && code != accepted && s.load.cfg.HeldFormat() != 0 { // the node may not know the credential or the token yet
+		s.sleep(pollInterval)
+		code = s.sendPlain(request).code
+	}
+	if s.load.cfg.HeldFormat() != 0 {
+		s.expect("a call that names a customer under a held format", code, upgradeNotFinished)
+	}
+}
+
 func (s *scenario) gated(format uint8, method, path string, body any) gatedRequest {
-	r := plainRequest{method: method, path: path, header: s.adminHeader(), needsFormat: true}
+	r := plainRequest{method: method, path: path, header: s.adminHeader(), final: upgradeNotFinished}
 	if body != nil {
 		r.body = text(jsonOf(body))
 	}

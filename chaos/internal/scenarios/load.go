@@ -107,6 +107,9 @@ var scripts = []script{
 	{"schedule-backfill", (*scenario).scheduleBackfill, nothing},
 	{"schedule-restored", (*scenario).scheduleRestored, restore},
 	{"verification-end", (*scenario).verificationEnd, restore},
+	{"retry-after-restored", (*scenario).retryAfterRestored, restore},
+	{"purge-fence", (*scenario).purgeFence, nothing},
+	{"broken-origin", (*scenario).brokenOrigin, tokens},
 	{"link-payload", (*scenario).linkPayload, link},
 	{"link-retry", (*scenario).linkRetry, link},
 	{"link-cancel", (*scenario).linkCancel, link},
@@ -130,7 +133,7 @@ type Config struct {
 	Serve func(http.Handler) string
 	// HeldFormat returns the older ledger format that the cluster certainly still holds, or 0. It is called concurrently.
 	HeldFormat func() uint8
-	// Site makes the cluster a hub. The load then runs only the scripts that need a link, tokens or right clocks.
+	// Site makes the cluster a hub. The load then runs only the scripts that need a link, tokens, right clocks or an old format.
 	Site *Site
 	// OnlyRestores selects the scripts that need a restore.
 	OnlyRestores bool
@@ -179,7 +182,7 @@ func (c *Config) supports(r requirement) bool {
 		return r == restore
 	}
 	switch r {
-	case nothing, oldFormat, restore:
+	case nothing, restore:
 		return c.Site == nil
 	case tokens:
 		return c.Secure

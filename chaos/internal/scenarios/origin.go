@@ -22,6 +22,8 @@ const (
 	chatPath  = "/v1/chat/completions"
 	audioPath = "/v1/audio/transcriptions"
 	mcpPath   = "/mcp"
+	// brokenPath closes the connection without a response.
+	brokenPath = "/broken"
 )
 
 // origin is the model provider and the MCP server behind the scripts' credentials. It is safe for concurrent use.
@@ -46,6 +48,9 @@ type originRequest struct {
 }
 
 func (o *origin) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == brokenPath {
+		panic(http.ErrAbortHandler)
+	}
 	w.Header().Set("Content-Type", "application/json")
 	if r.URL.Path == audioPath {
 		fmt.Fprintf(w, `{"text":"hello","usage":{"type":"duration","seconds":%d}}`, audioSeconds)

@@ -23,8 +23,8 @@ const (
 type plainRequest struct {
 	method, path, body string
 	header             http.Header
-	needsFormat        bool // makes upgradeNotFinished a final response
-	endless            bool // the response is an open stream, which is read for pollInterval
+	final              string // an error code that ends the tries although its status is 500 or above
+	endless            bool   // the response is an open stream, which is read for pollInterval
 }
 
 // plainResponse has the body of a response, and its error code or else accepted.
@@ -58,7 +58,7 @@ func (s *scenario) sendPlain(r plainRequest) plainResponse {
 // tryPlain returns an error for a failure that a fault explains.
 func (s *scenario) tryPlain(node string, r plainRequest) (plainResponse, error) {
 	timeout := plainTimeout
-	if r.needsFormat {
+	if r.final == upgradeNotFinished {
 		timeout += formatWait
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
@@ -82,8 +82,8 @@ func (s *scenario) tryPlain(node string, r plainRequest) (plainResponse, error) 
 	if err != nil || response.StatusCode < http.StatusBadRequest {
 		return plainResponse{accepted, string(body), response.Header}, err
 	}
-	lacksFormat := r.needsFormat && strings.Contains(string(body), upgradeNotFinished)
-	if response.StatusCode >= http.StatusInternalServerError && !lacksFormat {
+	isFinal := r.final != "" && strings.Contains(string(body), r.final)
+	if response.StatusCode >= http.StatusInternalServerError && !isFinal {
 		return plainResponse{}, fmt.Errorf("%s: %s", response.Status, body)
 	}
 	var refusal struct{ Code string }

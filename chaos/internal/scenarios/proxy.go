@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"math"
@@ -149,4 +150,19 @@ func (s *scenario) prices() {
 		return slices.Sorted(maps.Keys(prices))
 	}, slices.Sorted(maps.Keys(requests)))
 	s.expect("the price of one call", prices, "map[audio:3 default:1 scale:2 ultrafast:6]")
+}
+
+// brokenOrigin sends a call that the origin receives and does not answer. The error may not deny an effect.
+func (s *scenario) brokenOrigin() {
+	const failed = "upstream_failed"
+	request := s.backend("web", api.RoleAgent, api.RoleSubmitter).naming("ann").request(s.putModel()+brokenPath, "{}")
+	request.final = failed
+	var response plainResponse
+	s.eventually("the error", func() any {
+		response = s.sendPlain(request)
+		return response.code
+	}, failed)
+	var problem api.Error
+	check(json.Unmarshal([]byte(response.body), &problem))
+	s.expect("the error's advice", problem.Retry, api.RetrySameKey)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/quorate/quorate/ledger/cause"
@@ -138,5 +139,35 @@ func (s *scenario) scheduleRestored() {
 		}
 		s.expect("the report after a dismissal", must(s.admin.DismissScheduleTimes(s.ctx, ref)).SkippedByRestore == nil, true)
 		s.expect("the skipped times after a dismissal", listed(), "[]")
+	}
+}
+
+// retryAfterRestored reports that an effect's request may arrive for another day. A restore makes the cluster wait for the
+// holder's lease again, which must not replace the longer wait.
+func (s *scenario) retryAfterRestored() {
+	const slowVerifier = "slow-verify"
+	var acknowledged atomic.Bool
+	postpone := func(a *attempt) any {
+		if a.Target == slowVerifier { // after an early "no", the next verification would be a day later with or without the rule
+			s.sleep(quietPeriod)
+			return false
+		}
+		outcome := api.Settlement{TaskID: a.TaskID, Epoch: a.Epoch, Verdict: api.VerdictUnknown, Error: "no response", RetryAfterSeconds: day.Seconds()}
+		if must(a.client.Settle(s.ctx, a.agent, []api.Settlement{outcome}))[0].Error == nil {
+			acknowledged.Store(true)
+		}
+		check(errLeaseEnded)
+		return nil
+	}
+	s.allowEffects()
+	s.serve(postpone)
+	id := s.submit("main", asEffect, func(t *api.TaskSpec) {
+		t.Verify = jsonOf(map[string]any{"action": action, "target": slowVerifier, "max_retries": 50, "lease_seconds": leaseDuration.Seconds()})
+	})
+	s.eventually("the report is acknowledged", func() any { return acknowledged.Load() }, true)
+	s.sequel = func() {
+		s.serve(func(*attempt) any { return false })
+		s.sleep(quietPeriod)
+		s.expect("the state after the verifier's no", s.states(id), "unknown")
 	}
 }

@@ -152,7 +152,7 @@ func simulate(t *testing.T, seed uint64) {
 
 func (s *simulation) drawOptions() nodetest.Options {
 	if s.rng.IntN(6) == 0 {
-		s.heldFormat = pick[uint8](s.rng, ledger.Format3, ledger.Format4, ledger.Format8)
+		s.heldFormat = pick[uint8](s.rng, ledger.Format3, ledger.Format4, ledger.Format7, ledger.Format8)
 		s.held.Store(true)
 	}
 	return nodetest.Options{Shards: 1 + s.rng.IntN(4), LogRetain: pick[uint64](s.rng, 0, 16, 64, 200), Secure: s.rng.IntN(8) == 0,

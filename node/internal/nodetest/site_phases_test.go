@@ -5,6 +5,7 @@ package nodetest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/quorate/quorate/chaos"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/nodetest"
 	"github.com/quorate/quorate/raftstore"
 )
@@ -34,6 +36,59 @@ func (s *siteSimulation) expectAtMost(rule, subject string, got, limit int) {
 	printChecks(map[string]int{"site/" + rule: 1})
 	if got > limit {
 		s.report(rule, "%s: got %d, want at most %d", subject, got, limit)
+	}
+}
+
+// expect checks a rule that fixes a value.
+func (s *siteSimulation) expect(rule, subject string, got, want any) {
+	printChecks(map[string]int{"site/" + rule: 1})
+	if got != want {
+		s.report(rule, "%s: got %v, want %v", subject, got, want)
+	}
+}
+
+// loseLease kills the site's node just after it has granted a logged lease of a task without retries.
+func (s *siteSimulation) loseLease() {
+	const agent = "forgetful"
+	s.device.Register(agent, "local:lost")
+	id := s.device.Submit(api.TaskSpec{Action: "local", Target: "lost", LeaseSeconds: 3, AttemptTimeoutSeconds: time.Minute.Seconds(),
+		RetryPolicy: &api.RetryPolicy{MaxRetries: new(0)}})
+	lease := s.device.Lease(agent)
+	s.site.Faults.Note()
+	s.kill(s.device.Nodes[0], 0)
+	s.pass(loopInterval)
+	var task api.Task
+	s.await("the end of the lost lease", func(ctx context.Context) (err error) {
+		task, err = s.site.Client.Task(ctx, id, 0)
+		if err == nil && (task.State == "assigned" || task.State == "running") {
+			return errors.New("the task is still leased")
+		}
+		return err
+	})
+	s.expect("lost_lease", "the state after the lease", task.State, "ready")
+	verdicts, err := s.site.Client.Settle(s.t.Context(), agent, []api.Settlement{{TaskID: id, Epoch: lease.Epoch, Verdict: api.VerdictComplete}})
+	s.must(err)
+	s.expect("lost_lease", "the state after the late result", verdicts[0].State, "completed")
+}
+
+// loseResponse submits to a fleet whose quota is used up. The SDK may say that this had no effect only if it has read every response.
+func (s *siteSimulation) loseResponse() {
+	ctx := s.t.Context()
+	spec := api.TaskSpec{FleetID: "full", Action: "local", Target: "task"}
+	s.must(nodetest.Err(s.site.Client.PutFleet(ctx, api.Fleet{FleetID: spec.FleetID, Quota: api.FleetQuota{MaxWaitingTasks: 1}})))
+	s.device.Submit(spec)
+	line := &nodetest.LossyDialer{Host: s.device.NewHost()}
+	for lost, want := range []api.Retry{api.RetryLater, api.RetrySameKey} {
+		c, err := client.New(client.Config{URLs: s.device.URLs(), Dial: line.Dial, Patience: time.Second})
+		s.must(err)
+		line.Lose(lost)
+		_, err = c.Submit(ctx, spec)
+		c.Close()
+		refusal, ok := errors.AsType[*api.Error](err)
+		if !ok {
+			s.t.Fatalf("a submission beyond the quota: got %v, want a refusal", err)
+		}
+		s.expect("same_key", fmt.Sprintf("the advice of %s after %d lost responses", refusal.Code, lost), refusal.Retry, want)
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/quorate/quorate/chaos"
+	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
@@ -27,7 +28,7 @@ import (
 
 // The site simulation links a single node to the simulation's cluster. Tasks and effects cross in both directions
 // under the faults of the hub, the site and the link. In the middle, the uplink is down for 30 days. The phases of
-// site_phases_test.go follow. At the end, the device is replaced.
+// site_phases_test.go follow. At the end, the device is replaced. Every fourth seed begins with an upgrade of the hub.
 //
 // Most of those days pass while the nodes are stopped, because running nodes have timers. In between, both clusters
 // run, accept tasks, finish copies and apply their retention. The rules are those of package crossing and of the
@@ -38,6 +39,10 @@ import (
 //   - recall: After a restore of either cluster, the other answers for the verifiers of the effects that it has
 //     completed. Only a hub answers for those that it lacks.
 //   - short_disk: A cancelled task waits for its offline link only while its own cluster has enough disk space.
+//   - upgrade: A reused key runs again only once the hub has format 8, and an audit record names a budget's credential
+//     only from format 9.
+//   - lost_lease: A lease that is lost with the site's node uses no attempt, and its late result counts.
+//   - same_key: After a lost response, the Go SDK's error does not deny an effect.
 
 const (
 	siteName     = "shop-7"
@@ -75,9 +80,17 @@ func TestSiteSimulation(t *testing.T) {
 	seed := cmp.Or(*seed, uint64(rand.Uint32()))
 	s := &siteSimulation{simulation: &simulation{rng: rand.New(rand.NewPCG(seed, 1))}}
 	options := nodetest.Options{Secure: true, Shards: 1 + s.rng.IntN(3), LogRetain: pick[uint64](s.rng, 0, 64), Latency: 10 * time.Millisecond, Seed: seed,
-		Config: func(cfg *node.Config) { cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3] }}
+		Config: func(cfg *node.Config) {
+			cfg.TaskCacheBytes = []int64{1, 8 << 10, 0}[cfg.NodeID[1]%3]
+			cfg.HoldFormat = int(s.heldFormat)
+		}}
+	if seed%4 == 3 {
+		s.heldFormat = []uint8{ledger.Format7, ledger.Format8}[seed/4%2]
+		s.held.Store(true)
+		options.MaxFormat = func(string) uint8 { return ledger.FormatNow } // so that AwaitReady accepts a held format
+	}
 	thin := s.rng.IntN(4) == 0
-	fmt.Printf("seed %d with a site: %d shards, log retention %d, thin uplink %v\n", seed, options.Shards, options.LogRetain, thin)
+	fmt.Printf("seed %d with a site: %d shards, log retention %d, held format %d, thin uplink %v\n", seed, options.Shards, options.LogRetain, s.heldFormat, thin)
 	defer watchProgress(&s.ticks)()
 	nodetest.Run(t, options, func(t *testing.T, c *nodetest.Cluster) {
 		s.t = t
@@ -94,12 +107,19 @@ func TestSiteSimulation(t *testing.T) {
 		site := &chaos.ScenarioSite{Name: siteName, Client: s.device.Admin, MaxPayloadBytes: sitePayloadLimit}
 		s.startScenarios(chaos.ScenarioConfig{Seed: seed, Site: site, Spread: *duration / 3})
 		defer s.scenarios.Close()
+		if s.held.Load() {
+			s.upgradeHub()
+		}
 		s.underFaults(*duration / 3)
 		s.finishScenarios()
 		s.outage()
 		s.underFaults(*duration / 3)
 		s.checkEnd()
 		s.measureLine()
+		if seed%4 == 1 {
+			s.loseLease()
+			s.loseResponse()
+		}
 		switch seed % 4 { // each of these phases takes over a minute
 		case 0:
 			s.restoreSite()
