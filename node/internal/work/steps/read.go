@@ -228,9 +228,6 @@ const renderedStepBytes = 256
 
 // read returns steps. The read is linearizable, or at least as new as q.MinSeq if that is set, unless ctx allows
 // stale reads.
-//
-// Seq counts only new and finished steps. A replica with the same Seq may lack a retry, which deletes steps and marks
-// children as unreached, so a read of a task's whole history must not set MinSeq.
 func (s *Service) read(ctx context.Context, q readRequest) (readResponse, error) {
 	if m := s.TaskShard(q.ID.Shard()); m != nil && q.MinSeq > 0 {
 		if r, err := readReplica(m, &q); err == nil && r.Seq >= q.MinSeq {
@@ -242,6 +239,27 @@ func (s *Service) read(ctx context.Context, q readRequest) (readResponse, error)
 		return readResponse{StepPage: api.StepPage{Steps: []api.Step{}, State: t.State}, Finished: t.CompletedAt != nil, Fleet: t.FleetID}, err
 	}
 	return route.Read(ctx, s.Router, q.ID.Shard(), route.MethodSteps, q, s.readHere)
+}
+
+// catchUpWait is how long a read of several pages waits for the local replica, before it asks the leader for each page.
+const catchUpWait = 50 * time.Millisecond
+
+// nextPage returns the request that follows q, whose response was r.
+//
+// Seq counts only new and finished steps, so a replica with the leader's Seq may still lack a retry, which deletes steps
+// and marks children as unreached. The local replica therefore serves later pages only if it catches up after the first.
+func (s *Service) nextPage(ctx context.Context, q readRequest, r *readResponse) readRequest {
+	isCurrent := q.MinSeq > 0
+	if q.After == 0 && s.TaskShard(q.ID.Shard()) != nil {
+		ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+		defer cancel()
+		isCurrent = s.WaitCaughtUp(ctx, q.ID.Shard()) == nil
+	}
+	if isCurrent {
+		q.MinSeq = r.Seq
+	}
+	q.After = uint32(r.Next)
+	return q
 }
 
 // readHere reads steps on the shard's leader.
@@ -364,7 +382,7 @@ func (s *Service) Outline(ctx context.Context, id string) (all []api.Step, err e
 		if !r.More {
 			return all, nil
 		}
-		q.After = uint32(r.Next)
+		q = s.nextPage(ctx, q, &r)
 	}
 }
 

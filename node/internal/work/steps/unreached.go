@@ -51,7 +51,7 @@ func (s *Service) childrenOf(ctx context.Context, id ledger.TaskID) (rows []chil
 		if err != nil || !r.More {
 			return rows, r, err
 		}
-		q.After = uint32(r.Next)
+		q = s.nextPage(ctx, q, &r)
 	}
 }
 
