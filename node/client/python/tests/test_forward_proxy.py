@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import threading
 import time
 import unittest
 from pathlib import Path
@@ -31,12 +32,18 @@ class Routes(unittest.TestCase):
     def test_proxy_is_skipped_until_direct_connections_keep_failing(self) -> None:
         dialer = Dialer(mock.Mock())
         proxy = ForwardProxy("http_proxy", "192.0.2.1", 3128)
-        outcomes = [(mock.Mock(), mock.Mock()), ConnectionRefusedError()]
+        opened = mock.AsyncMock(side_effect=[(mock.Mock(), mock.Mock()), ConnectionRefusedError()])
+        open_connection = asyncio.open_connection
+
+        def open_on_this_thread(*arguments, **options):
+            """The SDK's I/O thread may still connect for an earlier test."""
+            is_own = threading.current_thread() is threading.main_thread()
+            return (opened if is_own else open_connection)(*arguments, **options)
 
         def connect() -> None:
             asyncio.run(dialer.connect(Target(False, "192.0.2.2", 7700), proxy))
 
-        with mock.patch("asyncio.open_connection", side_effect=outcomes) as opened:
+        with mock.patch("asyncio.open_connection", open_on_this_thread):
             connect()
             self.assertRaises(ConnectError, connect)
         self.assertEqual([call.args[1] for call in opened.call_args_list], [7700, 7700])
