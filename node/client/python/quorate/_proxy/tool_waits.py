@@ -9,6 +9,7 @@ The attempt ends when its other running steps are saved, and those may be waitin
 - If the call's step is known and no step runs inside it, its function unwinds and releases its locks; see _steps/unwinding.py.
 - If it is certainly the handler's own call, it only waits for the end of the attempt.
 - Any other call may be a running step's job on a queue, so it is held: it is sent again if its wait ends while a step is busy.
+  So is a consumer's call whose wait has no check.
 
 The next attempt would repeat a held call that has passed. Until that call is saved, later refused calls are therefore held too,
 even if no step is busy. If the app's unwind_waits is off, every call only waits for the end of the attempt.
@@ -149,7 +150,8 @@ class ToolWaiter:
             return None  # a budget would count each resend for an approval, and such a limit must fail the task
         store = attempt.open_steps()._store
         can_unwind = sender.has_known_step and sender.caller not in store.around_busy()
-        if can_unwind and not store.must_stay():
+        would_block_consumer = sender.is_on_consumer and not check  # a step without a check never unwinds
+        if can_unwind and not (would_block_consumer or store.must_stay()):
             return None
         held = self._held[1] if self._held else HeldCall(ending)
         held.release = ending

@@ -535,14 +535,24 @@ class Queues(Case):
 
     def test_without_unwinding_a_consumers_call_waits_in_place(self) -> None:
         self.app = quorate.App(unwind_waits=False)
-        send = Exchange.send
+        self.outlast_budget(self.start_on_asyncio_consumer)
 
-        async def note_refusal(*arguments: Any) -> Any:
-            response = await send(*arguments)
-            if "quorate-wait" in response.headers:
-                self.was_refused.set()
-            return response
+    def test_without_a_check_an_asyncio_consumers_call_waits_in_place(self) -> None:
+        """A quota and an older node offer no check."""
+        self.enterContext(mock.patch("quorate._proxy.tool_resends.CHECK_HEADER", "absent"))
+        self.outlast_budget(self.start_on_asyncio_consumer)
 
+    def test_without_a_check_a_consumer_threads_call_waits_in_place(self) -> None:
+        self.enterContext(mock.patch("quorate._proxy.tool_resends.CHECK_HEADER", "absent"))
+        consumer = Consumer()
+
+        def item(t: quorate.Context, amount: int) -> str:
+            client = t.proxy(self.crm).http_client()
+            return consumer.run(lambda: text(client.post(**message(amount))))
+
+        self.outlast_budget(lambda: self.start_map(item, EIGHT))
+
+    def start_on_asyncio_consumer(self) -> Any:
         async def handler(t: quorate.AsyncContext) -> list[Any]:
             async with queued() as run:
 
@@ -552,9 +562,20 @@ class Queues(Case):
 
                 return await t.map("refunds", item, EIGHT)
 
+        return self.start(handler)
+
+    def outlast_budget(self, start: Callable[[], Any]) -> None:
+        send = Exchange.send
+
+        async def note_refusal(*arguments: Any) -> Any:
+            response = await send(*arguments)
+            if "quorate-wait" in response.headers:
+                self.was_refused.set()
+            return response
+
         self.enterContext(mock.patch.object(Exchange, "send", note_refusal))
         self.allow(2)
-        handle = self.start(handler)
+        handle = start()
         self.assertTrue(self.was_refused.wait(TIMEOUT))
         self.allow(1000)
         self.expect_refunds(handle, EIGHT)
