@@ -56,6 +56,9 @@ func (d *direction) carry(ctx context.Context, list []*heldTask) error {
 		list = list[:i]
 	}
 	list = list[:fitting(d.receiver.sendLimit(), list, func(h *heldTask) int { return h.task.Copy.Size() })]
+	if err := d.refreshFormat(ctx, list); err != nil {
+		return err
+	}
 	in := api.LinkExchange{Close: d.receiver.reported.take(), Wait: d.canWait(len(list))}
 	for _, h := range list {
 		in.Carry = append(in.Carry, api.CarriedTask{Held: api.Held{TaskID: h.TaskID, Epoch: h.Epoch}, CopySpec: d.copySpec(h)})

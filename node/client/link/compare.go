@@ -59,11 +59,7 @@ func (d *direction) compare(ctx context.Context) error {
 		d.stoppedMillis = new(int64)
 	}
 	d.updateHeld(&origin)
-	var digest api.LinkDigest
-	for id := range d.carriers {
-		digest.Add(id, 0)
-	}
-	receiver, err := d.receiver.compare(ctx, api.LinkCompare{Carriers: true, Digest: digest, Blocked: d.atReceiver.digest})
+	receiver, err := d.compareCarriers(ctx)
 	if err != nil {
 		return err
 	}
@@ -83,6 +79,14 @@ func (d *direction) compare(ctx context.Context) error {
 		return err
 	}
 	return d.releaseForgotten(ctx, receiver.Leased)
+}
+
+func (d *direction) compareCarriers(ctx context.Context) (api.LinkState, error) {
+	var digest api.LinkDigest
+	for id := range d.carriers {
+		digest.Add(id, 0)
+	}
+	return d.receiver.compare(ctx, api.LinkCompare{Carriers: true, Digest: digest, Blocked: d.atReceiver.digest})
 }
 
 func (d *direction) updateHeld(origin *api.LinkState) {

@@ -117,6 +117,21 @@ func (d *direction) markEffects(ctx context.Context, batch []api.LeasedCarrier) 
 	return slices.DeleteFunc(batch, func(c api.LeasedCarrier) bool { return d.held[c.TaskID].task == nil }), err
 }
 
+// refreshFormat asks the receiver for its format before a copy would lose its customer. The last comparison may be an hour
+// old, and predate the receiver's upgrade.
+func (d *direction) refreshFormat(ctx context.Context, list []*heldTask) error {
+	hasCustomer := func(h *heldTask) bool { return h.task.Copy.Task.Customer != "" }
+	if d.atReceiver.format >= api.CustomerFormat || !slices.ContainsFunc(list, hasCustomer) {
+		return nil
+	}
+	state, err := d.compareCarriers(ctx)
+	if err != nil {
+		return err
+	}
+	d.atReceiver.format = state.Format
+	return nil
+}
+
 // copySpec returns the copy of a loaded task, as the receiver should get it now.
 func (d *direction) copySpec(h *heldTask) api.CopySpec {
 	spec := *h.task.Copy
@@ -141,9 +156,16 @@ func (d *direction) copySpec(h *heldTask) api.CopySpec {
 }
 
 func (d *direction) sendCopies(ctx context.Context, batch []api.LeasedCarrier) error {
+	held := make([]*heldTask, len(batch))
+	for i, c := range batch {
+		held[i] = d.held[c.TaskID]
+	}
+	if err := d.refreshFormat(ctx, held); err != nil {
+		return err
+	}
 	copies := make([]api.NewCopy, len(batch))
 	for i, c := range batch {
-		h := d.held[c.TaskID]
+		h := held[i]
 		copies[i] = api.NewCopy{Held: api.Held{TaskID: c.CarrierID, Epoch: c.Epoch}, CopySpec: d.copySpec(h), Sent: h.task.Sent, FindOnly: c.FindOnly}
 		if !h.Unknown { // the origin has leased the effect again, so it knows that the doubted attempt did nothing
 			copies[i].NotDone = h.task.Doubted

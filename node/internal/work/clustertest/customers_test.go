@@ -266,3 +266,25 @@ func TestLinkOmitsTheCustomerForAnOlderReceiver(t *testing.T) {
 		w.expectResult(id, "1")
 	})
 }
+
+// An idle link compares its clusters only once an hour. An effect crosses in other requests than a plain task.
+func TestIdleLinkCopiesTheCustomerAfterTheReceiversUpgrade(t *testing.T) {
+	options := nodetest.Options{Nodes: 1, MaxFormat: func(string) uint8 { return ledger.FormatNow }}
+	options.Config = func(cfg *node.Config) { cfg.HoldFormat = ledger.Format8 }
+	for _, isEffect := range []bool{false, true} {
+		runLinked(t, options, func(t *testing.T, l *linked) {
+			w := l.up()
+			action := w.plain
+			if isEffect {
+				action = w.effect
+			}
+			w.origin.Advance(10 * time.Minute)
+			must(w.receiver.Admin.ReleaseFormat(t.Context()))(t)
+			w.origin.Advance(time.Minute)
+			s := w.spec(action, "k")
+			s.Customer = "ann"
+			w.origin.Submit(s)
+			expect(t, "the customer of the copy of "+action, w.work(action).Customer, "ann")
+		})
+	}
+}
