@@ -114,7 +114,7 @@ class ToolWaiter:
         if held := self._hold(attempt, sender, ending, check):
             with _pause(attempt, held, check) as ends:
                 concurrent.futures.wait(ends, return_when=concurrent.futures.FIRST_COMPLETED)
-            if _may_resend(attempt):
+            if _may_resend(attempt) or (_blocks_consumer(attempt, sender, check) and not held.ended.done()):
                 return True
         concurrent.futures.wait(self._end_attempt(attempt, sender, ending), return_when=concurrent.futures.FIRST_COMPLETED)
         if sender.is_on_consumer:
@@ -129,7 +129,7 @@ class ToolWaiter:
         if held := self._hold(attempt, sender, ending, check):
             with _pause(attempt, held, check) as ends:
                 await _any_done(ends)
-            if _may_resend(attempt):
+            if _may_resend(attempt) or (_blocks_consumer(attempt, sender, check) and not held.ended.done()):
                 return True
         stops = self._end_attempt(attempt, sender, ending)
         if sender.is_on_consumer:
@@ -144,14 +144,16 @@ class ToolWaiter:
         raise asyncio.CancelledError(attempt.notice() or YIELDED)
 
     def _hold(self, attempt: Attempt, sender: Sender, ending: ReleaseError, check: WaitCheck | None) -> HeldCall | None:
-        if sender.is_handlers_own or not (attempt.unwind_waits and _may_resend(attempt)):
+        if sender.is_handlers_own or not attempt.unwind_waits:
+            return None
+        blocks_consumer = _blocks_consumer(attempt, sender, check)
+        if not (_may_resend(attempt) or blocks_consumer):
             return None
         if isinstance(ending, ToolWait) and (not check or str(ending) == _LIMIT_ERROR):
             return None  # a budget would count each resend for an approval, and such a limit must fail the task
         store = attempt.open_steps()._store
         can_unwind = sender.has_known_step and sender.caller not in store.around_busy()
-        would_block_consumer = sender.is_on_consumer and not check  # a step without a check never unwinds
-        if can_unwind and not (would_block_consumer or store.must_stay()):
+        if can_unwind and not (blocks_consumer or store.must_stay()):
             return None
         held = self._held[1] if self._held else HeldCall(ending)
         held.release = ending
@@ -207,6 +209,17 @@ def _waiting_attempt(sender: Sender) -> Attempt | None:
 def _may_resend(attempt: Attempt) -> bool:
     """Once the attempt is going to end, the next run would repeat a call that passes outside a step."""
     return not (attempt.ending or attempt.reason())
+
+
+def _blocks_consumer(attempt: Attempt, sender: Sender, check: WaitCheck | None) -> bool:
+    """Returns whether only a resend can free the consumer, because a step whose wait has no check never unwinds.
+
+    That step saves the call, so it may pass even if the attempt is going to end.
+    """
+    frame = _frame_of(sender)
+    if check or attempt.reason() or not (frame and sender.is_on_consumer and sender.has_known_step):
+        return False
+    return not (frame.interrupted or frame.ended or frame.has_expired())
 
 
 @contextmanager

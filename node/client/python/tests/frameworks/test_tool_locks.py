@@ -552,6 +552,38 @@ class Queues(Case):
 
         self.outlast_budget(lambda: self.start_map(item, EIGHT))
 
+    def test_without_a_check_a_consumer_goes_on_after_another_steps_refusal(self) -> None:
+        """Both kinds of step exceed the budget, even if a new minute begins."""
+        consumer = Consumer()
+        is_ending = threading.Event()
+        interrupt = store.StepStore.interrupt
+        hold = tool_waits.ToolWaiter._hold
+
+        def note_interruption(*arguments: Any) -> None:
+            interrupt(*arguments)
+            is_ending.set()
+
+        def note_consumers_refusal(*arguments: Any) -> Any:
+            if threading.current_thread() is consumer.thread:
+                self.was_refused.set()
+            return hold(*arguments)
+
+        def item(t: quorate.Context, amount: int) -> str:
+            if amount <= 5:
+                return self.post(t, amount)
+            client = t.proxy(self.crm).http_client()
+            is_ending.wait(TIMEOUT)
+            return consumer.run(lambda: text(client.post(**message(amount))))
+
+        self.enterContext(mock.patch("quorate._proxy.tool_resends.CHECK_HEADER", "absent"))
+        self.enterContext(mock.patch.object(store.StepStore, "interrupt", note_interruption))
+        self.enterContext(mock.patch.object(tool_waits.ToolWaiter, "_hold", note_consumers_refusal))
+        self.allow(2)
+        handle = self.start_map(item, EIGHT)
+        self.assertTrue(self.was_refused.wait(TIMEOUT))
+        self.allow(1000)
+        self.expect_refunds(handle, EIGHT)
+
     def start_on_asyncio_consumer(self) -> Any:
         async def handler(t: quorate.AsyncContext) -> list[Any]:
             async with queued() as run:
