@@ -25,6 +25,7 @@ var settingCases = []adviceCase{
 	{"credentials", secure, credentials},
 	{"unnamed calls", secure, unnamedCalls},
 	{"lost budget share", nodetest.Options{Secure: true}, lostBudgetShare},
+	{"spent customer", secure, spentCustomer},
 	{"rules", single, rules},
 	{"old certificate", single, oldCertificate},
 	{"git hook", single, gitHook},
@@ -196,6 +197,22 @@ func lostBudgetShare(o *operator) {
 	o.Leader(0)
 	o.warned("budget shares")
 	o.follow("budget list").shows("unaccounted")
+}
+
+func spentCustomer(o *operator) {
+	modelProvider(o, new(atomic.Bool))
+	o.run("quorate credential put llm --model-api openai --price m=450/450 --keep")
+	o.run("quorate budget set plans --fleet web --each-customer --money-per-month 0.5")
+	token := o.Token(api.NewToken{Name: "backend", Roles: []string{api.RoleSubmitter, api.RoleAgent}, FleetID: "web", Agents: []string{"caller"}})
+	o.ok(o.Nodes[0].ClientWith(token).Register(o.ctx, o.Manifest("caller", "run:job")))
+	status, body := o.Nodes[0].Fetch("POST", "/v1/proxy/llm/v1/chat/completions", token, `{"model":"m","max_tokens":1}`, "X-Quorate-Customer", "cus_81")
+	if status != http.StatusOK {
+		o.t.Fatalf("the call returned %d: %s", status, body)
+	}
+	o.warned("budgets of customers")
+	o.follow("budget list").shows("cus_81")
+	o.follow("budget override", "NAME", "plans", "CUSTOMER", "cus_81", "AMOUNT", "5")
+	o.cured("budgets of customers")
 }
 
 func rules(o *operator) {

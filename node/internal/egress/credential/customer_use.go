@@ -68,7 +68,8 @@ func (n *Credentials) checkCustomers(add route.AddCheck, budgets []budgetState) 
 		}
 	}
 	for _, fleet := range slices.Sorted(maps.Keys(counts)) {
-		add.In(fleet)(route.LayerCommunication, "budgets of customers", route.CheckWarn, "run quorate budget list --json for the fullest, and raise a limit with quorate budget override",
+		add.In(fleet)(route.LayerCommunication, "budgets of customers", route.CheckWarn,
+			"run quorate budget list --json for the fullest, and raise a limit, as with quorate budget override NAME CUSTOMER --money-per-month AMOUNT",
 			"spent accounts of customers: %s", strings.Join(counts[fleet], ", "))
 	}
 	return unaccounted
