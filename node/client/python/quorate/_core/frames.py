@@ -76,6 +76,7 @@ class Frame:
         self.blocked = 0  # unfinished waits in it and in the operations inside it
         self.on_block: Callable[[], object] | None = None  # called under the lock when such a wait begins
         self.awaits_tool = False  # a tool call of its own function has ended the attempt
+        self.blocks_consumer = False  # its held call was abandoned on a consumer, which only its unwinding can free
         self.interrupted = False  # its function has seen the stop signal, so its value may be incomplete
         # Exists while its function runs, and is done if that must end early; see _steps/unwinding.py.
         self.unwinding: concurrent.futures.Future[None] | None = None
@@ -101,6 +102,7 @@ class HeldCall:
         self.release = release  # ends the attempt, unless the call passes first
         self.frame: Frame | None = None  # its step, or the step that has started its thread
         self.pause: concurrent.futures.Future[None] | None = None  # exists between two requests, and is done to end that wait
+        self.blocks_consumer = False  # it runs on a consumer, and its wait has no check
         self.ended = promise()
 
 

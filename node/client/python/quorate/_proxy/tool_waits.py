@@ -158,6 +158,7 @@ class ToolWaiter:
         held = self._held[1] if self._held else HeldCall(ending)
         held.release = ending
         held.frame = _frame_of(sender)
+        held.blocks_consumer = blocks_consumer
         self._held = attempt, held
         return held
 

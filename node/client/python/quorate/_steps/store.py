@@ -151,7 +151,7 @@ class StepStore:
                 self.resumed = promise()
             self.deferrals.append((frame, release))
             self._block(frame, 1)
-            is_spared = frame is not None and lacks_check(frame)
+            is_spared = frame is not None and lacks_check(frame) and (frame.has_expired() or not frame.blocks_consumer)
             while frame:
                 is_spared |= may_repeat_in_vain(frame, release)
                 if is_spared:
@@ -287,6 +287,8 @@ class StepStore:
                 return
             self._held.remove(held)
             if is_abandoned:
+                if held.frame and held.blocks_consumer:
+                    held.frame.blocks_consumer = True
                 self.interrupt(held.frame, held.release)
             if held.pause:
                 held.pause.set_result(None)
@@ -349,6 +351,9 @@ class StepStore:
         with self.lock:
             self._has_expired_try = True
             expiry.set_result(None)
+            for frame in self._deferred:  # the steps behind it may time out too, and would then repeat their calls
+                if frame.blocks_consumer and expiry in frame.expiries:
+                    self._spared.update(frame.outward())
             for frames in self._waits, self._busy:  # ending a wait makes the frames around it busy
                 for frame in [frame for frame in frames if isinstance(frame, Frame) and expiry in frame.expiries]:
                     self.end(frame)

@@ -5,9 +5,9 @@ import os
 import queue
 import threading
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import asynccontextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager, suppress
 from typing import Any
 from unittest import mock
 
@@ -580,6 +580,48 @@ class Queues(Case):
         self.enterContext(mock.patch.object(tool_waits.ToolWaiter, "_hold", note_consumers_refusal))
         self.allow(2)
         handle = self.start_map(item, EIGHT)
+        self.assertTrue(self.was_refused.wait(TIMEOUT))
+        self.allow(1000)
+        self.expect_refunds(handle, EIGHT)
+
+    def test_without_a_check_another_steps_timeout_frees_the_consumer(self) -> None:
+        """A timeout abandons every held call, so the call's step must unwind."""
+        consumer = Consumer()
+        is_held = threading.Event()
+        has_timed_out = threading.Event()
+        all_began = threading.Barrier(len(EIGHT))
+        pause = store.StepStore.pause
+        abandon = store.StepStore.abandon_held
+
+        @contextmanager
+        def note_pause(*arguments: Any) -> Iterator[Any]:
+            with pause(*arguments) as ended:
+                is_held.set()
+                yield ended
+
+        def note_abandonment(steps: store.StepStore, *frame: Any) -> None:
+            abandon(steps, *frame)
+            if has_timed_out.is_set() and not frame:
+                self.was_refused.set()
+
+        def item(t: quorate.Context, amount: int) -> str:
+            if not has_timed_out.is_set():
+                all_began.wait(TIMEOUT)
+            if amount == 1 and not has_timed_out.is_set():
+                is_held.wait(TIMEOUT)
+                has_timed_out.set()
+                raise TimeoutError
+            client = t.proxy(self.crm).http_client()
+            return consumer.run(lambda: text(client.post(**message(amount))))
+
+        def handler(t: quorate.Context) -> list[Any]:
+            return t.map("refunds", lambda amount: item(t, amount), EIGHT)
+
+        self.enterContext(mock.patch("quorate._proxy.tool_resends.CHECK_HEADER", "absent"))
+        self.enterContext(mock.patch.object(store.StepStore, "pause", note_pause))
+        self.enterContext(mock.patch.object(store.StepStore, "abandon_held", note_abandonment))
+        self.allow(2)
+        handle = self.start(handler)
         self.assertTrue(self.was_refused.wait(TIMEOUT))
         self.allow(1000)
         self.expect_refunds(handle, EIGHT)
