@@ -3,10 +3,12 @@ package ops
 import (
 	"context"
 	"errors"
+	"net/http"
 	"reflect"
 	"strings"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
 )
 
 // Op is an operation with its input and output types.
@@ -107,7 +109,12 @@ func (o *untypedOp) run(ctx context.Context, t *Table, in any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return o.invoke(ctx, o.handler, service, in)
+	if o.Method == http.MethodGet {
+		return o.invoke(ctx, o.handler, service, in)
+	}
+	writes := problem.TrackWrites(ctx)
+	out, err := o.invoke(writes, o.handler, service, in)
+	return out, writes.Amend(err)
 }
 
 // bind returns the operation's description, with a Run that uses t.

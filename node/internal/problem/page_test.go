@@ -31,7 +31,7 @@ const head = `# Errors
 |---|---|
 | ` + "`no`" + ` | Change the request. The same request will fail again. |
 | ` + "`later`" + ` | Retry after a delay. The request had no effect. |
-| ` + "`same_key`" + ` | Retry with the same idempotency key or epoch. The request may have taken effect, but is never applied twice. If it had no key, check the outcome before you retry. An SDK or the CLI reports this in place of ` + "`later`" + ` if an earlier attempt may have taken effect. |
+| ` + "`same_key`" + ` | Retry with the same idempotency key or epoch. The request may have taken effect, but is never applied twice. If it had no key, check the outcome before you retry. A node reports this in place of ` + "`later`" + ` if the cluster becomes unavailable after a part of the request, and an SDK or the CLI if an earlier attempt may have taken effect. |
 `
 
 func TestReferenceErrors(t *testing.T) {

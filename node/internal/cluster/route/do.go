@@ -65,6 +65,9 @@ func (n *Router) do(ctx context.Context, shard uint32, cmds []ledger.Command) []
 	answers := n.doWithRetries(ctx, shard, cmds)
 	n.retryWhileFreeing(ctx, shard, cmds, answers)
 	rejectMoved(answers)
+	if slices.ContainsFunc(answers, func(a CommandResult) bool { return a.Err == nil && a.Outcome.Code == ledger.OK }) {
+		problem.NoteWrite(ctx)
+	}
 	return answers
 }
 
