@@ -289,6 +289,7 @@ class StepStore:
             if is_abandoned:
                 if held.frame and held.blocks_consumer:
                     held.frame.blocks_consumer = True
+                    self._may_unwind = True  # the steps behind it cannot use a grace period, and may time out in it
                 self.interrupt(held.frame, held.release)
             if held.pause:
                 held.pause.set_result(None)
