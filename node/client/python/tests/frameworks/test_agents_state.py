@@ -5,7 +5,8 @@ import functools
 import itertools
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, make_dataclass
 from typing import Any
 from unittest import mock
@@ -46,6 +47,31 @@ class Restoring(scripted.Case):
             with self.subTest(form):
                 self.calls.clear()
                 self.assertEqual((self.result(handler), self.calls), (["jam", "milk", "tea"], {"jam": 1, "milk": 1, "tea": 1}))
+
+    def test_a_threads_change_while_a_sibling_starts(self) -> None:
+        """The mock makes the first tool's change, at the moment when the journal has just compared the state."""
+        both_run = threading.Barrier(2)
+        unobserved = _agents_journal.Journal._unobserved
+
+        @contextmanager
+        def change_after_comparison(journal: Any) -> Iterator[None]:
+            with unobserved(journal):
+                running = len(journal._running)
+                yield
+                if (running, len(journal._running)) == (1, 2):
+                    journal._context["cart"].append("tea")
+
+        def add(input: str) -> None:
+            both_run.wait(60)
+
+        async def handler(t: AsyncContext) -> list[str]:
+            state: dict[str, Any] = {"cart": []}
+            await openai_agents.run(t, self.agent(add), "add:tea add:jam", tool_state=state)
+            await t.ask("ok", "Pay?")
+            return state["cart"]
+
+        with mock.patch.object(_agents_journal.Journal, "_unobserved", change_after_comparison):
+            self.assertEqual(self.result(handler), ["tea"])
 
     def test_an_empty_list_in_a_plain_handler(self) -> None:
         def handler(t: Context) -> list[str]:

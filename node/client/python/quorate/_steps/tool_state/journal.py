@@ -114,6 +114,7 @@ class Journal:
         self._lock: threading.RLock = other._lock if other else threading.RLock()
         self._replay = Replay(steps._store, self._claim)
         self._snapshot = Snapshot(None, packages, {})  # current only while a tool runs
+        self._covered: object = None  # the captured variables that it includes, and the shared objects that it omits
         self._open: dict[str, bool] = {}  # by step: whether it has overlapped with another tool
         self._captures: dict[str, dict[str, types.CellType]] = {}  # by step, and then by variable
         self._runs: dict[str, Run] = {}  # by step
@@ -124,8 +125,13 @@ class Journal:
         self._resumed: list[Call | None] = []  # the coroutines that are executing; None is a callback outside any tool
 
     def _take_snapshot(self) -> Snapshot:
+        cells = self._running_cells()
+        self._covered = frozenset(cells), frozenset(self.shared)
+        return Snapshot(self._context, self.packages, cells, self.shared, self._is_named)
+
+    def _running_cells(self) -> dict[str, types.CellType]:
         cells = [cell for call in self._running for cell in self._captures.get(call.frame.name, {}).values()]
-        return Snapshot(self._context, self.packages, dict(self._keys[id(cell)] for cell in cells), self.shared, self._is_named)
+        return dict(self._keys[id(cell)] for cell in cells)
 
     def unsaved(self) -> list[Watched]:
         """Returns the objects of the running tools whose changes are not recorded."""
@@ -239,9 +245,14 @@ class Journal:
 
     @contextmanager
     def _unobserved(self) -> Iterator[None]:
-        """Encloses the journal's own changes. Tools see an empty place instead of Lost, so that they can fill a cache again."""
+        """Encloses the journal's own changes. Tools see an empty place instead of Lost, so that they can fill a cache again.
+
+        A new snapshot would hide what a tool's thread has changed meanwhile, so it is taken only if the old one cannot serve.
+        """
         with self._lock:
             self._observe()
+            was_running = bool(self._running)
+            changes = self._baseline.changes
             caches = self._replay.caches
             caches[:] = [cache for cache in caches if read(*cache[:2]) is cache[2 if self._running else 3]]
             for target, key, _, incomplete in caches:
@@ -251,7 +262,9 @@ class Journal:
                 for target, key, empty, incomplete in caches:
                     if read(target, key) is incomplete:
                         write(target, key, empty)
-                self._snapshot = self._take_snapshot()
+                is_untouched = was_running and not caches and changes == self._baseline.changes
+                if not (is_untouched and self._covered == (frozenset(self._running_cells()), frozenset(self.shared))):
+                    self._snapshot = self._take_snapshot()
 
     @contextmanager
     def call(self, frame: Frame, is_threaded: bool) -> Iterator[Call]:
