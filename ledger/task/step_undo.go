@@ -90,7 +90,7 @@ func (t *Tasks) beginUndo(e *entry, end shard.State) {
 	}
 	r := e.recoveryForUpdate()
 	if r.UndoCause == 0 && !e.state.Terminal() {
-		mayBeHeld := e.state == shard.StateRunning || (e.state == shard.StateReady || t.followsLostLease(e)) && !e.logged()
+		mayBeHeld := e.state == shard.StateRunning || e.state == shard.StateReady && !e.logged()
 		if mayBeHeld && (end != shard.StateFailed || e.hasCause(cause.AttemptTimeout)) {
 			r.undo.activeMillis = t.now + min(e.leaseMs, maxDelayMillis)
 		}
@@ -105,12 +105,6 @@ func (t *Tasks) beginUndo(e *entry, end shard.State) {
 	r.UndoCause = cmp.Or(r.UndoCause, end)
 	e.notBefore = 0
 	t.todo = append(t.todo, e.id)
-}
-
-// followsLostLease reports whether a task is in the backoff after a lease that has ended without a report. The holder may
-// only have lost its connection.
-func (t *Tasks) followsLostLease(e *entry) bool {
-	return t.journal.Rules >= shard.Format9 && e.state == shard.StateSubmitted && e.ended == endExpired
 }
 
 // undoSteps starts a rollback of the steps of an in-memory task on request, and cancels the task if it is unfinished.

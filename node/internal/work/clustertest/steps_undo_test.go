@@ -126,28 +126,6 @@ func TestUndoWaitsForWorkInProgress(t *testing.T) {
 	})
 }
 
-// A worker whose connection has broken counts as lost, but may still be in the step's function.
-func TestUndoWaitsForALostHolder(t *testing.T) {
-	for state, delay := range map[string]time.Duration{"submitted": 100 * time.Millisecond, "ready": 10 * time.Second} {
-		nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
-			h := start(c)
-			h.save(undo("sandbox"))
-			if err := h.cl.Deregister(t.Context(), h.agent); err != nil {
-				t.Fatal(err)
-			}
-			c.Advance(delay)
-			lost := c.Task(h.TaskID)
-			expect(t, "the workflow", lost.State+" "+lost.CauseCode, state+" agent_lost")
-			h.cancel()
-			c.Advance(30 * time.Second)
-			id := c.Task(h.TaskID).RollbackTaskID
-			expect(t, "the undo task of a workflow that was "+state, c.Task(id).State, "submitted")
-			c.Advance(31 * time.Second)
-			expect(t, "the undo task after a lease", c.Task(id).State, "ready")
-		})
-	}
-}
-
 func TestUndoDescendsToChildren(t *testing.T) {
 	onFourShards(t, func(t *testing.T, c *nodetest.Cluster) {
 		h := start(c)
