@@ -59,7 +59,8 @@ type Load struct {
 	stopCustomers context.CancelFunc
 	customers     sync.WaitGroup
 	pausing       atomic.Bool
-	pausedAt      atomic.Pointer[time.Time] // nil unless a pause is certainly in force
+	pausedAt      atomic.Pointer[time.Time] // since when a pause is certainly in force and no earlier lease is held up; or nil
+	reconnectAt   atomic.Int64              // the end of the last disconnection, in Unix nanoseconds
 
 	mu      sync.Mutex // guards the fields below, and those of each placed order and sent message
 	placed  []*placed
@@ -286,12 +287,19 @@ func (l *Load) Pause(ctx context.Context, d time.Duration) error {
 	if _, err := l.admin.PauseTasks(ctx, api.Pause{Capability: pausedCapability}); err != nil {
 		return err
 	}
+	sleep(ctx, time.Until(time.Unix(0, l.reconnectAt.Load())))
 	l.pausedAt.Store(new(time.Now()))
 	if sleep(ctx, pauseGrace+d) && l.awaitsPick(ctx) {
 		l.checks.Checked("paused")
 	}
 	l.pausedAt.Store(nil)
 	return l.resume(ctx)
+}
+
+// NoteDisconnection records that the workers cannot reach a node for the given time. A lease that the node has granted
+// before a pause reaches its worker only afterwards.
+func (l *Load) NoteDisconnection(d time.Duration) {
+	l.reconnectAt.Store(max(l.reconnectAt.Load(), time.Now().Add(d).UnixNano()))
 }
 
 // awaitsPick reports whether a task of the paused capability is ready, so that only the pause keeps it from starting.

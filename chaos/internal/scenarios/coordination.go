@@ -42,7 +42,9 @@ func (s *scenario) reservations() {
 	}
 	brief := request("e", "exclusive", "notes/a.md")
 	brief.TTLSeconds = 3
-	must(s.admin.Reserve(s.ctx, brief, 0))
+	if err := errOf(s.admin.Reserve(s.ctx, brief, 0)); codeOf(err) != "reservation_not_found" { // it can expire before the response
+		check(err)
+	}
 	next := must(s.admin.Reserve(s.ctx, request("f", "exclusive", "notes/**"), 0))
 	check(s.admin.Release(s.ctx, docs.ReservationID, ""))
 	s.eventually("the reservation behind one that expires", func() any { return s.reservation(next).State }, api.ReservationHeld)

@@ -82,7 +82,11 @@ func (s *scenario) directCall() {
 	s.eventually("a call beyond the plan, and its check", func() any {
 		return []string{ann.call(path, chat("ann", "")), ann.call(checkRoute+path, chat("check", ""))}
 	}, []string{"budget_spent waiting", "accepted waiting"})
-	web.naming("bob").expect("another customer's check", checkRoute+path, chat("check", ""), "accepted over")
+	others := 0
+	s.eventually("another customer's check", func() any {
+		others++ // a check takes a share of the customer's plan, and a power cut counts that share as spent
+		return web.naming(fmt.Sprint("other", others)).call(checkRoute+path, chat("check", ""))
+	}, "accepted over")
 	s.overridePlan("ann", ampleCost)
 	ann.expect("a check after the override", checkRoute+path, chat("check", ""), "accepted over")
 	ann.expect("a call after the override", path, chat("ann", ""), accepted)

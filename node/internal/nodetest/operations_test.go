@@ -135,6 +135,9 @@ func (s *simulation) blackout(_ *nodetest.Node, d time.Duration) {
 func (s *simulation) unplug(n *nodetest.Node, d time.Duration) {
 	n.Host.Unplug()
 	s.after(d, n.Host.Plug)
+	if s.load != nil { // the hub of a site has no orders
+		s.load.NoteDisconnection(d)
+	}
 }
 
 func (s *simulation) partition(n *nodetest.Node, d time.Duration) {
