@@ -586,6 +586,14 @@ class Queues(Case):
 
     def test_without_a_check_another_steps_timeout_frees_the_consumer(self) -> None:
         """A timeout abandons every held call, so the call's step must unwind."""
+        self.time_out_beside_held_call()
+
+    def test_without_a_check_an_abandoned_call_frees_the_consumer_at_once(self) -> None:
+        """The steps behind it could time out in a grace period. This one would outlast the test."""
+        self.enterContext(mock.patch.object(store, "UNWIND_GRACE_SECONDS", 10 * TIMEOUT))
+        self.time_out_beside_held_call()
+
+    def time_out_beside_held_call(self) -> None:
         consumer = Consumer()
         is_held = threading.Event()
         has_timed_out = threading.Event()
