@@ -3,6 +3,7 @@ package task
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/chaos/testseed"
@@ -72,6 +73,16 @@ func (g *newerCommands) newScript(now int64, pick func() shard.TaskID) []shard.C
 		script = append(script, &EndVerificationPeriod{LostUntilMillis: g.restoredAt, By: "someone"})
 	}
 	return script
+}
+
+// retryAcrossRestore replaces three commands of a random log, so that a task is cancelled just before the restore and
+// retried at the end. The retry raises its epoch while it still counts in the checksum of finished tasks.
+func retryAcrossRestore(log [][]byte, at []shard.At) {
+	restore := slices.IndexFunc(at, func(a shard.At) bool { return a.Term > 1 })
+	id := shard.NewTaskID(1, at[restore-2].TimeMillis, 1)
+	log[restore-2] = submitOf(id, testSpec()).Append(nil)
+	log[restore-1] = (&Cancel{ID: id, By: "someone"}).Append(nil)
+	log[len(log)-1] = (&Retry{ID: id, By: "someone"}).Append(nil)
 }
 
 // A command that is always rejected would leave its rows out of the replay tests.

@@ -307,6 +307,7 @@ func TestReplay(t *testing.T) {
 
 func testReplay(t *testing.T, r *rand.Rand, ops int) {
 	log, at := randomLog(r, ops)
+	retryAcrossRestore(log, at)
 	replayLog(t, r, log, at)
 }
 

@@ -65,6 +65,7 @@
 //   - purge-fence: A late cross-shard message creates no child of a purged fleet.
 //   - held-format: The requests of formats 8 and 9 are refused while an older format is held, and accepted afterwards.
 //     Before format 8, an output patch is dropped. The proxy serves no call that names a customer before format 9.
+//     Under format 8, a retry or fork keeps a ticket's step, and a new workflow's undo keeps its key after the upgrade.
 //   - direct-call: Only a submitter names a customer, whose plan and override then apply. A wait check sees both, and is
 //     not forwarded.
 //   - mcp-session: A spent budget admits a task's handshake, pings and lists, but no list request without a task.

@@ -21,7 +21,11 @@ type gatedRequest struct {
 func (s *scenario) heldFormat() {
 	task := s.submit("plain", unserved)
 	requests := s.newFeatures(task)
+	afterUpgrade := func() {}
 	if held := s.load.cfg.HeldFormat(); held != 0 {
+		if held == ledger.Format8 {
+			afterUpgrade = s.expectFormat8Rules()
+		}
 		all := s.newOperations(task)
 		maps.Copy(all, requests)
 		maps.DeleteFunc(all, func(_ string, r gatedRequest) bool { return r.format <= held })
@@ -37,6 +41,7 @@ func (s *scenario) heldFormat() {
 	for feature, request := range requests {
 		s.eventually(feature+" after the upgrade", func() any { return s.sendPlain(request.plainRequest).code }, accepted)
 	}
+	afterUpgrade()
 	for _, t := range s.list(api.TaskFilter{}) {
 		s.cancel(t.TaskID)
 	}
@@ -69,6 +74,53 @@ func (s *scenario) expectDroppedPatch() {
 	patch := s.await(s.submit("patched"), "completed").OutputPatch
 	if s.load.cfg.HeldFormat() != 0 {
 		s.expect("an output patch under a held format", patch, "")
+	}
+}
+
+// expectFormat8Rules runs two workflows that format 9 treats differently. A replica of the earlier release would diverge from
+// one that applied the new rules early. Call the function that it returns after the upgrade.
+func (s *scenario) expectFormat8Rules() (afterUpgrade func()) {
+	s.allowEffects()
+	s.serve(func(a *attempt) any {
+		switch a.Target {
+		case "order":
+			a.saveUndo("pay")
+			payment := a.payment("pay", "account")
+			payment.Task.IdempotencyKey = "payment"
+			a.wait(payment)
+			a.wait(signalStep("never#1"))
+		case "rewound":
+			a.value(jobTicket)
+			a.value(job)
+			a.fail("broken")
+		}
+		return true
+	})
+	order := s.submit("order")
+	predatesUpgrade := s.load.cfg.HeldFormat() != 0
+	s.expectKeptTicket()
+	return func() {
+		s.awaitStep(order, "never#1")
+		s.cancel(order)
+		s.await(order, "rolled_back")
+		for _, undo := range s.list(api.TaskFilter{Target: "undo-pay"}) {
+			if predatesUpgrade { // a lost history can have used the earlier key
+				s.expect("the undo's key has the ID of a workflow from format 8", strings.Contains(undo.IdempotencyKey, order), true)
+			}
+		}
+	}
+}
+
+// expectKeptTicket forks and retries a workflow from its job. Before format 9, the step of a callback's ticket is an
+// ordinary one, which stays because it precedes the job.
+func (s *scenario) expectKeptTicket() {
+	id := s.submit("rewound")
+	s.await(id, "failed")
+	s.await(must(s.admin.Fork(s.ctx, id, api.ForkRequest{FromStep: job, Key: "fork"})).TaskID, "failed")
+	must(s.admin.RetryFrom(s.ctx, id, job))
+	s.await(id, "failed")
+	if s.load.cfg.HeldFormat() != 0 {
+		s.expect("the values of a ticket's step under format 8", s.runsOf("rewound/"+jobTicket), []int{1})
 	}
 }
 

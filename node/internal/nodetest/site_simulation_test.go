@@ -29,6 +29,7 @@ import (
 // The site simulation links a single node to the simulation's cluster. Tasks and effects cross in both directions
 // under the faults of the hub, the site and the link. In the middle, the uplink is down for 30 days. The phases of
 // site_phases_test.go follow. At the end, the device is replaced. Every fourth seed begins with an upgrade of the hub.
+// The others begin with the phases of site_shards_test.go, if the hub has several task shards.
 //
 // Most of those days pass while the nodes are stopped, because running nodes have timers. In between, both clusters
 // run, accept tasks, finish copies and apply their retention. The rules are those of package crossing and of the
@@ -43,6 +44,9 @@ import (
 //     only from format 9.
 //   - lost_lease: A lease that is lost with the site's node uses no attempt, and its late result counts.
 //   - same_key: After a lost response, the Go SDK's error does not deny an effect.
+//   - stale_order: A task does not take the place of a cancelled one, ahead of the older tasks of other shards.
+//   - unreadable_shard: Retention keeps the tasks that may have a relative on a shard that it cannot read, and no others.
+//   - salvage: A salvage does not end a held format, and starts the verification period even if it loses the upgrade.
 
 const (
 	siteName     = "shop-7"
@@ -99,6 +103,12 @@ func TestSiteSimulation(t *testing.T) {
 		c.AwaitPlacement()
 		s.beginEra()
 		defer s.endEra()
+		if options.Shards > 1 && !s.held.Load() {
+			s.leaseBehindCancelled(seed)
+			if seed%4 == 2 {
+				s.retainBesideUnreadableShard()
+			}
+		}
 		s.addSite(seed, thin)
 		s.startLink()
 		defer func() { s.stopLink() }()
@@ -412,6 +422,9 @@ func (s *siteSimulation) checkEnd() {
 }
 
 func (s *siteSimulation) checkLoads() {
+	if s.steady == nil { // some phases precede the site
+		return
+	}
 	s.checkLoad(s.steady)
 	s.checkLoad(s.delayed)
 }
@@ -439,7 +452,12 @@ func (s *siteSimulation) replaceDevice() {
 	s.stopWorkers()
 	logf("the device is replaced")
 	s.device.Nodes[0].Kill()
-	s.device = nodetest.Start(s.t, nodetest.Options{Nodes: 1, Latency: time.Millisecond, Config: func(cfg *node.Config) { cfg.AutoApprove = []string{"dose:*"} }})
+	options := nodetest.Options{Nodes: 1, Latency: time.Millisecond, Config: func(cfg *node.Config) { cfg.AutoApprove = []string{"dose:*"} }}
+	if s.heldFormat == ledger.Format7 {
+		s.startSalvagedDevice(options)
+	} else {
+		s.device = nodetest.Start(s.t, options)
+	}
 	s.site.Client = s.device.Admin
 	replaced, err := s.c.Admin.ReplaceSite(ctx, siteName)
 	s.must(err)
