@@ -73,6 +73,34 @@ class Restoring(scripted.Case):
         with mock.patch.object(_agents_journal.Journal, "_unobserved", change_after_comparison):
             self.assertEqual(self.result(handler), ["tea"])
 
+    def test_a_change_to_an_object_that_a_concurrent_run_has_added(self) -> None:
+        async def handler(t: AsyncContext) -> dict[str, list[str]]:
+            orders: dict[str, list[str]] = {}
+            looking = asyncio.Event()
+            opened = asyncio.Event()
+
+            async def open_order(input: str) -> None:
+                await looking.wait()
+                orders[input] = []
+
+            async def look(input: str) -> None:
+                looking.set()
+                await opened.wait()
+
+            async def pack(input: str) -> None:
+                orders["o1"].append(input)
+
+            async def sell() -> None:
+                await openai_agents.run(t, self.agent(open_order, name="sales"), "open_order:o1", tool_state={"orders": orders})
+                opened.set()
+
+            stock = self.agent(self.agent(look, pack, name="packer").as_tool("packer", "packs"), name="stock")
+            await asyncio.gather(sell(), openai_agents.run(t, stock, "packer:look:o1>pack:tea", tool_state={"orders": orders}))
+            await t.ask("ok", "Ship?")
+            return orders
+
+        self.assertEqual(self.result(handler), {"o1": ["tea"]})
+
     def test_an_empty_list_in_a_plain_handler(self) -> None:
         def handler(t: Context) -> list[str]:
             state: dict[str, Any] = {"cart": []}

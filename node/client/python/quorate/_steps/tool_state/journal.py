@@ -372,6 +372,7 @@ class Journal:
                         is_alike = seen and (id(target) in seen.clients) == (id(target) in other._snapshot.clients)
                         members = seen.objects[id(target)][1] if seen and is_alike else other._snapshot.members_of(target)
                         other._snapshot.objects[id(target)] = target, members
+                        other._covered = None  # its snapshot lacks the objects that the change has added
                         is_shared = True
         return is_shared
 
