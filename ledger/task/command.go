@@ -97,6 +97,7 @@ var commands = [256]commandInfo{
 	207:                  onTasks[Dismiss](shard.Format5),
 	208:                  onTasks[RetryForChild](shard.Format5),
 	179:                  onTasks[RetryOnce](shard.Format8),
+	178:                  onTasks[RetryUnfinished](shard.Format9),
 
 	// Outages
 	kindEndAttemptInOutage: onTasks[EndAttempt](shard.Format6),

@@ -1014,6 +1014,23 @@ const kindRetryOnce wire.Kind = 179
 
 func (*RetryOnce) CommandKind() wire.Kind { return kindRetryOnce }
 
+const kindRetryUnfinished wire.Kind = 178
+
+func (*RetryUnfinished) CommandKind() wire.Kind { return kindRetryUnfinished }
+
+// Append implements Command.
+func (c *RetryUnfinished) Append(dst []byte) []byte {
+	dst = wire.AppendHead(dst, c.CommandKind())
+	dst = append(dst, c.Retry.ID[:]...)
+	dst = wire.AppendString(dst, c.Retry.By)
+	return dst
+}
+
+func (c *RetryUnfinished) read(r *wire.Reader) {
+	r.Fixed(c.Retry.ID[:])
+	c.Retry.By = r.Str()
+}
+
 const kindEndBackoff wire.Kind = 216
 
 func (*EndBackoff) CommandKind() wire.Kind { return kindEndBackoff }

@@ -225,6 +225,8 @@ func (t *Tasks) decideDecoded(c command) shard.Outcome {
 		return t.retryRun(c)
 	case *RetryForChild:
 		return t.retryForChild(c)
+	case *RetryUnfinished:
+		return t.retryUnfinished(c)
 	case *IfFinished:
 		return t.ifFinished(c)
 	case *Dismiss:

@@ -43,7 +43,7 @@ func (q *RetryRequest) read(r *wire.Reader) {
 type RetryOnce struct {
 	ID      shard.TaskID
 	Request RetryRequest
-	Command shard.Command // a Retry, RetryFrom, RetryForChild, RetryRun or EndBackoff of the task; nil only stores the request
+	Command shard.Command // a Retry, RetryFrom, RetryForChild, RetryRun, RetryUnfinished or EndBackoff of the task; nil only stores the request
 }
 
 // Append implements Command.
@@ -60,7 +60,7 @@ func (c *RetryOnce) read(r *wire.Reader) {
 	r.Fixed(c.ID[:])
 	c.Request.read(r)
 	inner := r.View()
-	retries := []wire.Kind{kindRetry, kindRetryFrom, kindRetryForChild, kindRetryRun, kindEndBackoff}
+	retries := []wire.Kind{kindRetry, kindRetryFrom, kindRetryForChild, kindRetryRun, kindRetryUnfinished, kindEndBackoff}
 	if len(inner) > 1 && slices.Contains(retries, wire.Kind(inner[1])) {
 		c.Command, _ = DecodeCommand(inner)
 	}

@@ -43,6 +43,7 @@
 //   - dependencies: A task starts after all its dependencies, and ends without running if one fails.
 //   - dead-letters: Retries end at their limit, and a bulk operation changes only the tasks that it selects.
 //   - retry-once: A repeated retry request starts nothing, at any node, although its task has failed again.
+//   - retry-race: A child that fails during a request to retry it does not run again.
 //   - output-patch: A patch within its limit stays with its result, until that is erased.
 //   - approval: A task runs only after enough people other than its submitter have approved it.
 //   - erasure: An erased tree keeps no text, and another tree loses none.

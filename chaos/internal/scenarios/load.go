@@ -73,6 +73,7 @@ var scripts = []script{
 	{"dependencies", (*scenario).dependencies, nothing},
 	{"dead-letters", (*scenario).deadLetters, nothing},
 	{"retry-once", (*scenario).retryOnce, nothing},
+	{"retry-race", (*scenario).retryRace, nothing},
 	{"output-patch", (*scenario).outputPatch, nothing},
 	{"approval", (*scenario).approval, nothing},
 	{"erasure", (*scenario).erasure, nothing},

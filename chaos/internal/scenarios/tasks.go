@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -265,9 +266,41 @@ func (s *scenario) retryOnce() {
 	}
 }
 
+// retryRace asks for the retry of a child while that fails. Its workflow handles the failure, so it must not run again.
+func (s *scenario) retryRace() {
+	started := make(chan struct{})
+	start := sync.OnceFunc(func() { close(started) })
+	work := time.Duration(s.rng.Int64N(int64(maxRaceLead)))
+	s.serve(func(a *attempt) any {
+		if a.Target == "main" {
+			return a.wait(a.child("child")).State
+		}
+		s.awaitStep(a.ParentTaskID, "child")
+		start()
+		s.sleep(work)
+		a.fail("broken")
+		return nil
+	})
+	id := s.submit("main")
+	child := s.awaitStep(id, "child").TaskID
+	s.awaited.Store("the child's start")
+	select {
+	case <-started:
+	case <-s.ctx.Done():
+	}
+	repeatable(errOf(s.admin.Retry(s.ctx, child)), "bad_state", "failure_handled") // a success has ended a backoff
+	s.awaitResult(id, api.StepFailed)
+	s.await(child, "failed")
+	retries := must(s.admin.Audit(s.ctx, api.AuditFilter{Shard: -1, TaskID: child, Verb: "retry"})).Records
+	s.expect("the retries of a child whose failure was handled", len(retries), 0)
+}
+
+// maxRaceLead is about the time that a retry request takes.
+const maxRaceLead = 120 * time.Millisecond
+
 // historyOf returns a task's audit records, to explain a violation.
 func (s *scenario) historyOf(id string) string {
-	page, _ := s.admin.Audit(s.ctx, api.AuditFilter{TaskID: id}) // an error must not hide the violation
+	page, _ := s.admin.Audit(s.ctx, api.AuditFilter{Shard: -1, TaskID: id}) // an error must not hide the violation
 	var lines strings.Builder
 	for _, r := range page.Records {
 		fmt.Fprintf(&lines, "\n%s %s %s by %q: %s", r.Time.Format("15:04:05.000"), id, r.Verb, r.Actor, r.To)

@@ -157,6 +157,7 @@ var Kinds = [256]KindInfo{
 	175: {"EvictEffects", OwnerTask, 3},
 	176: {"ExpireTombstones", OwnerTask, 3},
 	177: {"MarkSessionGap", OwnerTask, 8},
+	178: {"RetryUnfinished", OwnerTask, 9},
 	179: {"RetryOnce", OwnerTask, 8},
 	180: {"CredentialPut", OwnerControl, 2},
 	181: {"CredentialRemove", OwnerControl, 2},

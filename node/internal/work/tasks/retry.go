@@ -77,7 +77,7 @@ func (n *Tasks) decideRetry(ctx context.Context, t api.Task, call retryCall, cho
 		return n.retryUndo(ctx, &t, call)
 	}
 	if t.CompletedAt == nil && choice.FromStep == "" && n.canEndBackoffs() {
-		return n.retryUnfinished(ctx, &t, call)
+		return n.retryUnfinished(ctx, &t, call, choice)
 	}
 	if t.CompletedAt == nil || t.State == "completed" || t.Role != "" {
 		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})

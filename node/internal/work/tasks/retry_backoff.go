@@ -7,6 +7,7 @@ import (
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/problem"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -17,7 +18,7 @@ func (n *Tasks) canEndBackoffs() bool { return n.FormatOf(spec.ControlShard) >= 
 
 // retryUnfinished ends the backoff of a task, and those of the descendants that it waits for. For an unknown effect,
 // it retries a failed verifier instead.
-func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall) (api.Task, error) {
+func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall, choice RetryChoice) (api.Task, error) {
 	verifier, err := n.verifierOf(ctx, t)
 	if err != nil {
 		return api.Task{}, err
@@ -34,7 +35,23 @@ func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall
 	case ended && !t.Suspended:
 		return *t, n.rememberRetry(ctx, call, task.RetryRequest{})
 	}
-	return n.retryAlone(ctx, call, "", task.RetryRequest{})
+	return n.wake(ctx, call, choice)
+}
+
+// wake retries a task that was read as unfinished. If it has finished since, the checks of a finished task apply.
+func (n *Tasks) wake(ctx context.Context, call retryCall, choice RetryChoice) (api.Task, error) {
+	if n.FormatOf(spec.ControlShard) < ledger.Format9 {
+		return n.retryAlone(ctx, call, "", task.RetryRequest{})
+	}
+	t, refusal := n.commitRetry(ctx, call, &task.RetryUnfinished{Retry: task.Retry{ID: call.id, By: call.by}}, task.RetryRequest{})
+	if e := problem.FromOrNil(refusal); e == nil || e.Code != "bad_state" || !isTerminal(e.State) {
+		return t, refusal
+	}
+	t, err := n.readTask(ctx, call.id)
+	if err != nil || t.CompletedAt == nil { // another request has retried it
+		return t, err
+	}
+	return n.decideRetry(ctx, t, call, choice)
 }
 
 func (n *Tasks) endBackoff(ctx context.Context, call retryCall, epoch uint64) (api.Task, error) {
