@@ -21,10 +21,9 @@ import (
 func (s *siteSimulation) startSalvagedDevice(options nodetest.Options) {
 	ctx := s.t.Context()
 	configure := options.Config
-	hold := ledger.Format7
 	options.Config = func(cfg *node.Config) {
 		configure(cfg)
-		cfg.HoldFormat = hold
+		cfg.HoldFormat = ledger.Format7
 	}
 	options.MaxFormat = func(string) uint8 { return ledger.FormatNow } // so that AwaitReady accepts a held format
 	s.device = nodetest.Start(s.t, options)
@@ -36,7 +35,6 @@ func (s *siteSimulation) startSalvagedDevice(options nodetest.Options) {
 
 	s.loseLogTail(func() {
 		s.must(nodetest.Err(s.device.Admin.ReleaseFormat(ctx)))
-		hold = 0 // a salvage restores only format 8, and a hold would keep the task shard there
 		s.awaitDeviceFormat(ledger.FormatNow)
 		status, _ := n.Router().Store.ShardStatus(spec.ControlShard)
 		s.must(n.Router().Store.CheckpointAt(ctx, spec.ControlShard, status.Applied))

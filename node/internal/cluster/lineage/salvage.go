@@ -35,7 +35,7 @@ func (s Salvage) Commands() [][]byte {
 		}
 	}
 	if s.Shard != ledger.ControlShard && s.Format >= ledger.Format8 { // the lost entries may include the upgrade
-		for _, x := range new(task.Fence).InFormat(ledger.Format8) {
+		for _, x := range new(task.Fence).InFormat(s.Format) {
 			list = append(list, x.Append(nil))
 		}
 	}
