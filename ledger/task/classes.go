@@ -148,6 +148,9 @@ func (t *Tasks) replaceProvenance(e *entry, s *Spec, p *shard.Provenance) {
 	s.Provenance = p.Encode()
 	spec := s.Append(nil)
 	t.slab.setSpec(e, spec)
+	if e.waiting != 0 { // its size has changed
+		t.waiting.update(e)
+	}
 	var v specView
 	v.read(new(wire.NewReader(spec)))
 	e.flags |= v.related()

@@ -3,7 +3,6 @@ package task
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"testing"
 
 	"github.com/quorate/quorate/chaos/testseed"
@@ -16,6 +15,7 @@ type newerCommands struct {
 	r          *rand.Rand
 	script     []shard.Command
 	restoredAt int64
+	cancelled  shard.TaskID // just before the restore
 }
 
 // term returns the raft term of the next command. A restore starts a new one.
@@ -32,6 +32,20 @@ func (g *newerCommands) restore(now int64) shard.Command {
 	g.script = append([]shard.Command{StartVerificationPeriod()}, g.script...)
 	return &shard.ClusterRestored{ClusterID: [16]byte{2}, From: [16]byte{1}, Name: "c", Shards: 3,
 		Members: []shard.Node{{RaftID: 1, NodeID: "n1"}}, EpochFloor: g.term() << EpochTermShift}
+}
+
+// nextOfRestore returns the command that precedes the restore by distance, from 2 to 0. The first two end a task, which is
+// retried after the restore. That raises its epoch while it still counts in the checksum of finished tasks.
+func (g *newerCommands) nextOfRestore(distance int, now int64) shard.Command {
+	switch distance {
+	case 2:
+		g.cancelled = shard.NewTaskID(1, now, g.r.Uint64())
+		return submitOf(g.cancelled, testSpec())
+	case 1:
+		return &Cancel{ID: g.cancelled, By: "someone"}
+	}
+	g.script = append([]shard.Command{&Retry{ID: g.cancelled, By: "someone"}}, g.script...)
+	return g.restore(now)
 }
 
 // next returns the next command of the current script. pick chooses any task.
@@ -73,16 +87,6 @@ func (g *newerCommands) newScript(now int64, pick func() shard.TaskID) []shard.C
 		script = append(script, &EndVerificationPeriod{LostUntilMillis: g.restoredAt, By: "someone"})
 	}
 	return script
-}
-
-// retryAcrossRestore replaces three commands of a random log, so that a task is cancelled just before the restore and
-// retried at the end. The retry raises its epoch while it still counts in the checksum of finished tasks.
-func retryAcrossRestore(log [][]byte, at []shard.At) {
-	restore := slices.IndexFunc(at, func(a shard.At) bool { return a.Term > 1 })
-	id := shard.NewTaskID(1, at[restore-2].TimeMillis, 1)
-	log[restore-2] = submitOf(id, testSpec()).Append(nil)
-	log[restore-1] = (&Cancel{ID: id, By: "someone"}).Append(nil)
-	log[len(log)-1] = (&Retry{ID: id, By: "someone"}).Append(nil)
 }
 
 // A command that is always rejected would leave its rows out of the replay tests.

@@ -76,8 +76,8 @@ func randomLog(r *rand.Rand, n int) (log [][]byte, at []shard.At) {
 			c = &shard.AuditFormat{Version: shard.AuditFormatNow}
 		case i == n*3/4:
 			c = &shard.Format{Version: shard.FormatNow}
-		case i == restoreAt:
-			c = newer.restore(ledgerTime)
+		case i >= restoreAt-2 && i <= restoreAt:
+			c = newer.nextOfRestore(restoreAt-i, ledgerTime)
 		case i >= n && r.IntN(3) == 0:
 			c = newer.next(now, pick)
 			if s, ok := c.(*Submit); ok {
@@ -307,7 +307,6 @@ func TestReplay(t *testing.T) {
 
 func testReplay(t *testing.T, r *rand.Rand, ops int) {
 	log, at := randomLog(r, ops)
-	retryAcrossRestore(log, at)
 	replayLog(t, r, log, at)
 }
 
