@@ -41,7 +41,7 @@ func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall
 // wake retries a task that was read as unfinished. If it has finished since, the checks of a finished task apply.
 func (n *Tasks) wake(ctx context.Context, call retryCall, choice RetryChoice) (api.Task, error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format9 {
-		return n.retryAlone(ctx, call, "", task.RetryRequest{})
+		return n.wakeBeforeFormat9(ctx, call, choice)
 	}
 	t, refusal := n.commitRetry(ctx, call, &task.RetryUnfinished{Retry: task.Retry{ID: call.id, By: call.by}}, task.RetryRequest{})
 	if e := problem.FromOrNil(refusal); e == nil || e.Code != "bad_state" || !isTerminal(e.State) {
@@ -52,6 +52,18 @@ func (n *Tasks) wake(ctx context.Context, call retryCall, choice RetryChoice) (a
 		return t, err
 	}
 	return n.decideRetry(ctx, t, call, choice)
+}
+
+// wakeBeforeFormat9 has no conditional command, so it reads the task again as late as it can.
+func (n *Tasks) wakeBeforeFormat9(ctx context.Context, call retryCall, choice RetryChoice) (api.Task, error) {
+	t, err := n.readTask(ctx, call.id)
+	switch {
+	case err != nil:
+		return t, err
+	case t.CompletedAt != nil:
+		return n.decideRetry(ctx, t, call, choice)
+	}
+	return n.retryAlone(ctx, call, "", task.RetryRequest{})
 }
 
 func (n *Tasks) endBackoff(ctx context.Context, call retryCall, epoch uint64) (api.Task, error) {
