@@ -190,6 +190,8 @@ func TestConsoleInABrowser(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.await("the new task to appear", "document.getElementById('need-"+v.TaskID+"') !== null")
+	// While a node is still connecting, its row comes first, and j would select that.
+	b.await("the new task to be the first row", "document.querySelector('#attention li').id === 'need-"+v.TaskID+"'")
 	b.press("j", "a")
 	b.await("the form is open", "document.activeElement.name === 'reason'")
 	b.press("looked at it", "Enter", "Tab", "Tab") // Enter in the field must not submit the form
