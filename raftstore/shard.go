@@ -106,11 +106,11 @@ func newShard(env *shardEnv, id uint32, l *shardLog, j *journal, m Machine) (*sh
 	if s.replica, err = NewReplica(rc); err != nil {
 		return nil, err
 	}
+	s.replica.queue.left = s.mail.left
+	s.replica.onApplied = s.publishIndexes
 	if simulated {
 		s.checkPromises(disk)
 	}
-	s.replica.queue.left = s.mail.left
-	s.replica.onApplied = s.publishIndexes
 	l.owner, l.sink = s, &env.engine(id).sink
 	s.publish()
 	return s, nil

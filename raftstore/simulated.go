@@ -45,6 +45,21 @@ func (s *shard) checkPromises(disk simulatedDisk) {
 		c.observe(m)
 		s.send(m)
 	}
+	s.replica.onApplied = func(index uint64) {
+		c.applied(index)
+		s.publishIndexes(index)
+	}
+}
+
+// applied checks that no state checkpoint claims an entry that is applied only now. A restart would skip that entry.
+func (c *promiseChecker) applied(index uint64) {
+	claimed := max(c.shard.frozen.index, c.shard.log.checkpoint.index)
+	if index > claimed {
+		return
+	}
+	c.disk.CheckSynced("checkpoint", true, func(vfs.FS) error {
+		return fmt.Errorf("the state checkpoint of shard %d at index %d lacks entry %d", c.shard.id, claimed, index)
+	})
 }
 
 func (c *promiseChecker) observe(m *pb.Message) {

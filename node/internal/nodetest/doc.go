@@ -57,6 +57,7 @@
 //
 // Every vote is checked, and so is the first acknowledgement of a term, of a snapshot and of replaced entries. The
 // others are sampled. Snapshots and samples also need the state and the journal that replace the truncated entries.
+// No state checkpoint may claim an entry that its replica has yet to apply.
 // A disk is exempt once a test has damaged it. [Cluster.DurabilityChecks] counts the checks.
 //
 // # Choosing a package
