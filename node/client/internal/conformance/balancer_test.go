@@ -54,6 +54,9 @@ func (f *fixture) startBalancer() *balancer {
 	proxy := &httputil.ReverseProxy{Transport: transport, ErrorLog: log.New(io.Discard, "", 0), Rewrite: func(r *httputil.ProxyRequest) {
 		r.Out.URL.Scheme, r.Out.URL.Host, _ = strings.Cut(nodes[int(b.requests.Add(1))%len(nodes)], "://")
 		r.Out.Header.Set(api.NodesHeader, api.NoNodes)
+		if strings.HasSuffix(r.In.URL.Path, "/tickets") { // a ticket's reader is no SDK, so its URL avoids the faults
+			r.Out.Header.Set("X-Forwarded-Host", r.Out.URL.Host)
+		}
 	}}
 	b.Server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Server", "balancer")
