@@ -286,7 +286,7 @@ func fullOutageCommands(id TaskID) []Command {
 		&task.EndBackoff{ID: id, Epoch: 7, By: "ann"},
 		&task.RecordRequests{Claim: by, Requests: []string{"a=1", "b=2"}},
 		&task.SetRevision{Claim: by, Revision: 3},
-		&task.RetryUnfinished{Retry: Retry{ID: id, By: "ann"}},
+		&task.RetryUnfinished{Retry: Retry{ID: id, By: "ann"}, Step: "plan"},
 		&task.RecallForCustomer{Recall: Recall{Fleet: "web", Key: "k1", Agent: "w1", Node: "n1", Instance: "i1"}, Customer: "cus_81"},
 		&task.SagaForCustomer{Saga: Saga{ID: id, Fleet: "web", Session: "s1", Steps: []TaskID{id}, By: "ledger", Cause: id}, Customer: "cus_81"},
 		&task.LendReservation{ID: id, AsOf: 9, Tasks: []TaskID{id}},

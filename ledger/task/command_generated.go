@@ -1023,12 +1023,14 @@ func (c *RetryUnfinished) Append(dst []byte) []byte {
 	dst = wire.AppendHead(dst, c.CommandKind())
 	dst = append(dst, c.Retry.ID[:]...)
 	dst = wire.AppendString(dst, c.Retry.By)
+	dst = wire.AppendString(dst, c.Step)
 	return dst
 }
 
 func (c *RetryUnfinished) read(r *wire.Reader) {
 	r.Fixed(c.Retry.ID[:])
 	c.Retry.By = r.Str()
+	c.Step = r.Text()
 }
 
 const kindEndBackoff wire.Kind = 216

@@ -77,7 +77,7 @@ func (g *newerCommands) newScript(now int64, pick func() shard.TaskID) []shard.C
 		submitOf(id, spec),
 		&SetRevision{Claim: holder, Revision: 1 + r.Uint32N(3)},
 		&SaveSteps{Claim: holder, Steps: []NewStep{{Name: "ticket", Kind: StepValue, Value: []byte(`"t"`)}}},
-		callback, callback, settlement, &RetryUnfinished{Retry{ID: retried, By: "someone"}}, retry, retry,
+		callback, callback, settlement, &RetryUnfinished{Retry: Retry{ID: retried, By: "someone"}, Step: []string{"", "ticket"}[r.IntN(2)]}, retry, retry,
 		&MarkSessionGap{IDs: []shard.TaskID{id, pick()}},
 		&AdoptCopy{ID: id, Fleet: spec.Fleet, Key: spec.Key, Original: fmt.Sprint("original-", r.IntN(3)), History: "h"},
 		&SupersedeCopy{ID: id, Fleet: spec.Fleet, Key: spec.Key},

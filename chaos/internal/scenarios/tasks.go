@@ -271,11 +271,13 @@ func (s *scenario) retryRace() {
 	started := make(chan struct{})
 	start := sync.OnceFunc(func() { close(started) })
 	work := time.Duration(s.rng.Int64N(int64(maxRaceLead)))
+	from := []string{"", "pack"}[s.rng.IntN(2)]
 	s.serve(func(a *attempt) any {
 		if a.Target == "main" {
 			return a.wait(a.child("child")).State
 		}
 		s.awaitStep(a.ParentTaskID, "child")
+		a.value("pack")
 		start()
 		s.sleep(work)
 		a.fail("broken")
@@ -288,7 +290,7 @@ func (s *scenario) retryRace() {
 	case <-started:
 	case <-s.ctx.Done():
 	}
-	repeatable(errOf(s.admin.Retry(s.ctx, child)), "bad_state", "failure_handled") // a success has ended a backoff
+	repeatable(errOf(s.admin.RetryFrom(s.ctx, child, from)), "bad_state", "failure_handled") // a success has ended a backoff
 	s.awaitResult(id, api.StepFailed)
 	s.await(child, "failed")
 	retries := must(s.admin.Audit(s.ctx, api.AuditFilter{Shard: -1, TaskID: child, Verb: "retry"})).Records

@@ -79,7 +79,10 @@ func (n *Tasks) decideRetry(ctx context.Context, t api.Task, call retryCall, cho
 	if t.CompletedAt == nil && choice.FromStep == "" && n.canEndBackoffs() {
 		return n.retryUnfinished(ctx, &t, call, choice)
 	}
-	if t.CompletedAt == nil || t.State == "completed" || t.Role != "" {
+	if t.CompletedAt == nil {
+		return n.wake(ctx, call, choice)
+	}
+	if t.State == "completed" || t.Role != "" {
 		return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
 	}
 	if err := n.checkChoice(ctx, tid, choice); err != nil {

@@ -43,7 +43,8 @@ func (n *Tasks) wake(ctx context.Context, call retryCall, choice RetryChoice) (a
 	if n.FormatOf(spec.ControlShard) < ledger.Format9 {
 		return n.wakeBeforeFormat9(ctx, call, choice)
 	}
-	t, refusal := n.commitRetry(ctx, call, &task.RetryUnfinished{Retry: task.Retry{ID: call.id, By: call.by}}, task.RetryRequest{})
+	command := &task.RetryUnfinished{Retry: task.Retry{ID: call.id, By: call.by}, Step: choice.FromStep}
+	t, refusal := n.commitRetry(ctx, call, command, task.RetryRequest{})
 	if e := problem.FromOrNil(refusal); e == nil || e.Code != "bad_state" || !isTerminal(e.State) {
 		return t, refusal
 	}
@@ -63,7 +64,7 @@ func (n *Tasks) wakeBeforeFormat9(ctx context.Context, call retryCall, choice Re
 	case t.CompletedAt != nil:
 		return n.decideRetry(ctx, t, call, choice)
 	}
-	return n.retryAlone(ctx, call, "", task.RetryRequest{})
+	return n.retryAlone(ctx, call, choice.FromStep, task.RetryRequest{})
 }
 
 func (n *Tasks) endBackoff(ctx context.Context, call retryCall, epoch uint64) (api.Task, error) {
