@@ -69,7 +69,10 @@ func serveFaults(f *fixture) map[fault]string {
 		w.WriteHeader(status)
 	}))
 	f.Cleanup(server.Close)
-	idle, err := net.Dial("tcp", server.Listener.Addr().String()) // its own port is taken, and has no listener
+	// The port of an idle connection is taken, and has no listener. It must be bound explicitly. Otherwise Linux may
+	// also give it to a client that dials it, which then connects to itself.
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	idle, err := dialer.Dial("tcp", server.Listener.Addr().String())
 	must(f.T, err)
 	f.Cleanup(func() { idle.Close() })
 	return map[fault]string{refusedConnection: "http://" + idle.LocalAddr().String(), unavailable: server.URL + "/503", rateLimited: server.URL + "/429"}
