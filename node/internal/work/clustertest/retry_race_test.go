@@ -41,6 +41,34 @@ func TestRetryLeavesAChildThatFailsMeanwhile(t *testing.T) {
 	})
 }
 
+// A task fails at any moment of a request to retry it from a step, and then another caller retries it.
+func TestRetryFromAStepSucceedsOnlyIfItRepeatsTheStep(t *testing.T) {
+	const latency = time.Millisecond
+	nodetest.Run(t, nodetest.Options{Shards: 1, Latency: latency}, func(t *testing.T, c *nodetest.Cluster) {
+		outcomes := map[bool]bool{}
+		for _, delay := range []time.Duration{0, 30 * latency} {
+			for lead := -10 * latency; lead < 20*latency; lead += latency {
+				h := start(c)
+				h.save(value("pack", "1"))
+				var other sync.WaitGroup
+				other.Go(func() {
+					c.Advance(lead)
+					h.fail("no")
+					c.Advance(delay)
+					_, _ = c.ClientOf(c.Leader(1)).Retry(t.Context(), h.TaskID) // either caller may lose
+				})
+				c.Advance(-lead)
+				_, err := c.ClientOf(c.Follower(1)).RetryFrom(t.Context(), h.TaskID, "pack")
+				other.Wait()
+				expect(t, fmt.Sprintf("the step's deletion, if the request leads by %v and gets %v", lead, err), h.names() == "", err == nil)
+				outcomes[err == nil] = true
+				h.cancel()
+			}
+		}
+		expect(t, "the number of different outcomes", len(outcomes), 2)
+	})
+}
+
 // Format 8 has no conditional command for this, so each format takes its own path.
 func TestRetryWakesASuspendedTaskInEitherFormat(t *testing.T) {
 	for _, format := range []uint8{ledger.Format8, ledger.Format9} {

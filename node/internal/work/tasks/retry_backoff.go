@@ -38,7 +38,7 @@ func (n *Tasks) retryUnfinished(ctx context.Context, t *api.Task, call retryCall
 	return n.wake(ctx, call, choice)
 }
 
-// wake retries a task that was read as unfinished. If it has finished since, the checks of a finished task apply.
+// wake retries a task that was read as unfinished. If it has finished since, the request is decided again.
 func (n *Tasks) wake(ctx context.Context, call retryCall, choice RetryChoice) (api.Task, error) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format9 {
 		return n.wakeBeforeFormat9(ctx, call, choice)
@@ -49,7 +49,7 @@ func (n *Tasks) wake(ctx context.Context, call retryCall, choice RetryChoice) (a
 		return t, refusal
 	}
 	t, err := n.readTask(ctx, call.id)
-	if err != nil || t.CompletedAt == nil { // another request has retried it
+	if err != nil {
 		return t, err
 	}
 	return n.decideRetry(ctx, t, call, choice)
