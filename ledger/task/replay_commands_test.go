@@ -16,7 +16,11 @@ type newerCommands struct {
 	script     []shard.Command
 	restoredAt int64
 	cancelled  shard.TaskID // just before the restore
+	scripts    int          // since the restore
 }
+
+// longestVerification is the number of scripts after which the verification period ends, unless chance has ended it.
+const longestVerification = 6
 
 // term returns the raft term of the next command. A restore starts a new one.
 func (g *newerCommands) term() uint64 {
@@ -83,7 +87,11 @@ func (g *newerCommands) newScript(now int64, pick func() shard.TaskID) []shard.C
 		&SupersedeCopy{ID: id, Fleet: spec.Fleet, Key: spec.Key},
 		&FencePurge{Fleet: spec.Fleet, NewestMillis: now},
 	}
-	if g.restoredAt != 0 && r.IntN(4) == 0 {
+	if g.restoredAt == 0 {
+		return script
+	}
+	g.scripts++
+	if r.IntN(4) == 0 || g.scripts == longestVerification {
 		script = append(script, &EndVerificationPeriod{LostUntilMillis: g.restoredAt, By: "someone"})
 	}
 	return script
