@@ -138,9 +138,9 @@ type network struct {
 	wg sync.WaitGroup
 	// corrupt, if set, may corrupt a snapshot in transit.
 	corrupt func(from, to uint64, w io.Writer) io.Writer
-	stream  func(write func(io.Writer) error, receive func(io.Reader) error) error // instead of a pipe
-	mute    bool                                                                   // nodes do not report their journal size
-	far     [MaxReplicas + 1]atomic.Int64                                          // message latency to each node, by ID
+	stream  func(to uint64, write func(io.Writer) error, receive func(io.Reader) error) error // instead of a pipe
+	mute    bool                                                                              // nodes do not report their journal size
+	far     [MaxReplicas + 1]atomic.Int64                                                     // message latency to each node, by ID
 }
 
 type packet struct {
@@ -179,7 +179,7 @@ func (n *testNode) SendSnapshot(ctx context.Context, to uint64, write func(io.Wr
 		return errors.New("peer is down")
 	}
 	if n.net.stream != nil {
-		return n.net.stream(write, func(r io.Reader) error { return target.Receive(n.id, r) })
+		return n.net.stream(to, write, func(r io.Reader) error { return target.Receive(n.id, r) })
 	}
 	pr, pw := io.Pipe()
 	stop := context.AfterFunc(ctx, func() { pw.CloseWithError(ctx.Err()) })

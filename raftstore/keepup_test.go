@@ -149,12 +149,12 @@ func testSnapshotThenLog(t *testing.T) {
 	first := checkpoint(100)
 	var snapshots atomic.Int64
 	lagging := make(chan struct{})
-	w.stream = func(write func(io.Writer) error, receive func(io.Reader) error) error {
+	w.stream = func(to uint64, write func(io.Writer) error, receive func(io.Reader) error) error {
 		var snapshot bytes.Buffer
 		if err := write(&snapshot); err != nil {
 			return err
 		}
-		if snapshots.Add(1) == 1 {
+		if to == 4 && snapshots.Add(1) == 1 { // a lagging founder may need a snapshot too
 			holdResponses(true)
 			<-lagging
 		}

@@ -162,7 +162,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	w := newCluster(b, 3, 1, change)
 	var streamed, took atomic.Int64
 	stream := overTCP(w, &streamed)
-	w.stream = func(write func(io.Writer) error, receive func(io.Reader) error) error {
+	w.stream = func(_ uint64, write func(io.Writer) error, receive func(io.Reader) error) error {
 		start := time.Now()
 		err := stream(write, receive)
 		took.Store(int64(time.Since(start)))
