@@ -3,4 +3,4 @@
 set -eu
 cd "$(dirname "$0")"
 ../install-drivers.sh durable --omit=optional --loglevel=error
-node_modules/.bin/tsc
+../../node/client/typescript/quorate/node_modules/.bin/tsc

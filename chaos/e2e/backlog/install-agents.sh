@@ -1,11 +1,10 @@
 #!/bin/sh
-# Installs the pinned coding agents in testdata/agents, unless they are there. Needs Node.js 22.
+# Installs the pinned coding agents in testdata/agents, unless they are there. Needs Node.js 26.
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/testdata/agents"
 cmp -s package-lock.json node_modules/.installed && exit
-# This follows the lock file too. `npm ci` rejects it, because it omits opencode's builds for other systems.
-npm install --no-save --ignore-scripts --no-audit --no-fund
+npm ci --ignore-scripts --no-audit --no-fund
 # Two packages put their binary in place with a script, and one of those also runs it.
 home=$(mktemp -d)
 trap 'rm -rf "$home"' EXIT

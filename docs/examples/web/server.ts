@@ -78,8 +78,11 @@ const report = app.task("order:report", async (t, order: Order) => {
 // ---- The web server
 
 class HttpError extends Error {
-  constructor(readonly status: number, message: string) {
+  readonly status: number;
+
+  constructor(status: number, message: string) {
     super(message);
+    this.status = status;
   }
 }
 

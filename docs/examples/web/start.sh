@@ -25,7 +25,7 @@ fail() {
 
 listens() { (: <"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 
-command -v go >/dev/null || fail "Install Go 1.26 or later."
+command -v go >/dev/null || fail "Install Go 1.27 or later."
 [ -d "$clone/cmd/quorate" ] || fail "$clone is not a clone of Quorate. Set QUORATE_SOURCE to one."
 for each in $(seq "$port" $((port + 5))); do
   ! listens "$each" || fail "Port $each is in use. Choose six free ports, as in: PORT=9000 $0 $language"
@@ -39,12 +39,12 @@ python)
   application=("$python" -m uvicorn app:web --port "$port" --no-access-log)
   ;;
 typescript)
-  { command -v npm >/dev/null && node --import node:os -e ''; } || fail "Install Node.js 20.6 or later, with npm."
+  { command -v npm >/dev/null && node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)'; } || fail "Install Node.js 26 or later, with npm."
   if [ ! -e node_modules/quorate/dist/index.js ]; then
     npm ci --no-audit --no-fund --prefix "$clone/node/client/typescript/quorate"
     npm install --no-audit --no-fund "$clone/node/client/typescript/quorate"
   fi
-  application=(node --import tsx server.ts)
+  application=(node server.ts)
   ;;
 *) fail "Usage: $0 python|typescript" ;;
 esac

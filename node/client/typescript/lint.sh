@@ -11,7 +11,11 @@ quorate/node_modules/.bin/tsc --project ../../../docs/examples/web
 node --test quorate/lint/layout.test.mjs
 tools=$(mktemp -d)
 trap 'rm -rf "$tools"' EXIT
-npm install --no-audit --no-fund --prefix "$tools" eslint@9.39.5 eslint-plugin-import-x@4.20.5 typescript-eslint@8.77.0 typescript@5.9.3
+# typescript-eslint does not support TypeScript 7. Programs may compile the SDK's declarations with TypeScript 5.9.
+npm install --no-audit --no-fund --prefix "$tools" eslint@10.17.0 eslint-plugin-import-x@4.20.6 typescript-eslint@8.80.0 typescript@6.0.3 \
+  typescript-5@npm:typescript@5.9.3
+node "$tools/node_modules/typescript-5/bin/tsc" --noEmit --strict --module nodenext --skipDefaultLibCheck --typeRoots "$tools/none" \
+  quorate/dist/index.d.ts quorate/dist/testing.d.ts
 cp eslint.config.mjs "$tools"
 cd ../../..
 .ci/files '*.ts' '*.[cm]ts' '*.js' '*.[cm]js' |

@@ -1,8 +1,11 @@
 // Prints the public interface of the TypeScript SDKs in a directory, in the form that sdk_test.go reads.
 // It resolves no dependency, so the output is the same whether or not they are installed.
 import { readFileSync, readdirSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join, resolve } from "node:path";
-import ts from "../../../../node/client/typescript/quorate/node_modules/typescript/lib/typescript.js";
+
+const require = createRequire(new URL("../../../../node/client/typescript/quorate/", import.meta.url));
+const ts = { ...require("typescript/ast"), ...require("typescript/sync") };
 
 const root = resolve(process.argv[2]);
 
@@ -31,10 +34,12 @@ function entryPoints() {
 
 const entries = entryPoints();
 const options = { strict: true, module: ts.ModuleKind.NodeNext, target: ts.ScriptTarget.ES2022, lib: ["lib.esnext.d.ts"], types: [] };
-const host = ts.createCompilerHost(options);
-host.fileExists = (file) => !file.includes("/node_modules/") && ts.sys.fileExists(file);
-const program = ts.createProgram([...entries.values()], options, host);
-const checker = program.getTypeChecker();
+using compiler = new ts.API();
+const resolver = compiler.createModuleResolver(options, {
+  resolveModuleName: (name, directory) => (name.startsWith(".") ? { resolvedFileName: join(directory, name.replace(/\.js$/, ".ts")) } : undefined),
+});
+const program = compiler.createProgram([...new Set(entries.values())], options, { moduleResolver: resolver });
+const { checker } = program.getProject();
 
 /** @type {Map<string, ts.Symbol>} */
 const exported = new Map();
@@ -65,13 +70,13 @@ function isPublic(declaration) {
 function describe(path, type, input, within) {
   if (within.includes(type)) return;
   const inner = [...within, type];
-  if (type.isStringLiteral()) {
+  if (type.isStringLiteralType()) {
     api[`${path} "${type.value}"`] = { kind: "literal" };
-  } else if (type.isUnion()) {
-    for (const member of type.types) describe(path, member, input, inner);
+  } else if (type.isUnionType()) {
+    for (const member of type.getTypes()) describe(path, member, input, inner);
   } else if (type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection)) {
     // An exported type is described under its own name. As an input, its keys are listed here too.
-    const elsewhere = within.length > 0 && (exportedSymbols.has(type.aliasSymbol) || exportedSymbols.has(type.symbol));
+    const elsewhere = within.length > 0 && (exportedSymbols.has(type.getAliasSymbol()) || exportedSymbols.has(type.getSymbol()));
     if (!elsewhere || input) describeMembers(path, type, input, elsewhere ? undefined : inner);
     if (!elsewhere) describeSignatures(path, type, input, inner);
   }
@@ -80,7 +85,7 @@ function describe(path, type, input, within) {
 /** @type {(path: string, type: ts.Type, input: boolean, within: ts.Type[] | undefined) => void} */
 function describeMembers(path, type, input, within) {
   for (const member of checker.getPropertiesOfType(type)) {
-    const declaration = member.declarations?.[0];
+    const declaration = member.declarations[0]?.resolve();
     if (!isPublic(declaration)) continue;
     const at = `${path}.${member.name.replace(/^__(@\w+)@\d+$/, "$1")}`;
     const provided = member.flags & ts.SymbolFlags.Method || ts.getCombinedModifierFlags(declaration) & ts.ModifierFlags.Readonly;
@@ -94,16 +99,16 @@ function describeMembers(path, type, input, within) {
 function describeSignatures(path, type, input, within) {
   const constructors = type.getConstructSignatures();
   for (const signature of [...type.getCallSignatures(), ...constructors]) {
-    if (!isPublic(signature.declaration)) continue;
+    if (!isPublic(signature.declaration?.resolve())) continue;
     const at = path + (constructors.includes(signature) ? " new" : "") + "()";
-    const parameters = signature.parameters.map((symbol, position) => {
-      const declaration = symbol.valueDeclaration; // absent if the compiler derived the parameter
+    const parameters = signature.getParameters().map((symbol, position) => {
+      const declaration = symbol.valueDeclaration?.resolve(); // absent if the compiler derived the parameter
       const rest = !declaration || Boolean(declaration.dotDotDotToken);
       return { name: rest ? `*${position}` : symbol.name, optional: rest || checker.isOptionalParameter(declaration), positional: true };
     });
     api[at] ??= { kind: input ? "callback" : "function", signatures: [] };
     api[at].signatures.push(parameters);
-    for (const symbol of signature.parameters) {
+    for (const symbol of signature.getParameters()) {
       api[`${at} ${symbol.name}`] = { kind: "parameter" };
       describe(`${at} ${symbol.name}`, checker.getTypeOfSymbol(symbol), !input, within);
     }
@@ -122,7 +127,7 @@ for (const [path, symbol] of exported) {
     api[`type ${path}`] = { kind: "type" };
     describe(`type ${path}`, type, false, []);
     for (const base of symbol.flags & ts.SymbolFlags.Class ? type.getBaseTypes() : []) {
-      if (base.symbol) api[`${path} extends ${base.symbol.name}`] = { kind: "base" };
+      if (base.getSymbol()) api[`${path} extends ${base.getSymbol().name}`] = { kind: "base" };
     }
   }
 }

@@ -3,7 +3,7 @@
 # Run npm ci here and in ../quorate first.
 #
 #   run.sh types                   type-checks the adapters and the examples
-#   run.sh test BINARY [FILE...]   runs the tests on a secure cluster of three nodes; needs Node.js 22
+#   run.sh test BINARY [FILE...]   runs the tests on a secure cluster of three nodes
 set -eu
 mode=$1
 [ "$mode" = types ] || { QUORATE_BINARY=$(realpath "$2") && export QUORATE_BINARY && shift 2; }

@@ -13,7 +13,7 @@ test("a captured cart survives a wait in a bundle of webpack", async () => {
   const stats = await promisify(webpack)({
     entry,
     mode: "none",
-    target: "node22",
+    target: "node26",
     externals: [/^(ai|zod|@openai|@langchain)\b/], // only to save time
     externalsType: "import",
     output: { path: resolve("build"), filename: "webpack.cjs" },

@@ -81,7 +81,7 @@ export function follow(handle: Handle<unknown>) {
 
 /** Runs an example in another process until the test ends. */
 export function example(test: TestContext, name: string, env: Record<string, string>, ...args: string[]) {
-  const child = spawn(process.execPath, ["--experimental-strip-types", "--no-warnings", `examples/${name}.ts`, ...args], { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [`examples/${name}.ts`, ...args], { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "inherit"] });
   let output = "";
   child.stdout.on("data", (data) => (output += data));
   const exited = once(child, "close").then(() => output);

@@ -13,7 +13,7 @@ const filled = ["tea", "milk"];
 
 /** Returns the function that kills the worker. */
 function start(c: TestContext, target: string): () => Promise<void> {
-  const args = ["--experimental-strip-types", "--no-warnings", "tests/ownership-worker.ts"];
+  const args = ["tests/ownership-worker.ts"];
   const child = spawn(process.execPath, args, { env: { ...process.env, TARGET: target }, stdio: ["ignore", "ignore", "pipe"] });
   const exited = once(child, "close");
   let output = "";

@@ -3,7 +3,7 @@
 import { execFileSync } from "node:child_process";
 import { globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import ts from "typescript";
+import { API, ModuleKind, ScriptTarget } from "typescript/sync";
 
 /** Returns the directory of the release's compiled SDK. */
 export function compile(commit: string): string {
@@ -11,7 +11,11 @@ export function compile(commit: string): string {
   mkdirSync(dir, { recursive: true });
   const input = execFileSync("git", ["archive", `${commit}:node/client/typescript/quorate`, "src", "package.json"], { cwd: "../../../..", maxBuffer: Infinity });
   execFileSync("tar", ["-x", "-C", dir], { input });
-  for (const file of globSync(`${dir}/src/**/*.ts`)) writeFileSync(file.replace(/ts$/, "js"), ts.transpile(readFileSync(file, "utf8"), { target: "es2022", module: "es2022" }));
+  using compiler = new API();
+  const compilerOptions = { target: ScriptTarget.ES2022, module: ModuleKind.ES2022 };
+  for (const file of globSync(`${dir}/src/**/*.ts`)) {
+    writeFileSync(file.replace(/ts$/, "js"), compiler.transpileModule(readFileSync(file, "utf8"), { compilerOptions }).outputText);
+  }
   return `${dir}/src`;
 }
 

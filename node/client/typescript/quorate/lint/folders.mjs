@@ -3,7 +3,7 @@
 // Static imports, re-exports and dynamic imports count. `import type` and `export type` do not, because they load no code.
 
 import { posix } from "node:path";
-import ts from "typescript";
+import * as ts from "typescript/ast";
 
 const layers = ["core", "introspection", "transport", "tasks", "proxy", "steps", "steps/tool-state", "worker"];
 const entryPoints = ["index.ts", "app.ts", "testing.ts", "ai.ts", "langgraph.ts", "openai-agents.ts"];
@@ -18,7 +18,7 @@ const importable = new Map([
 
 /** Returns the expression that names the module which the node loads at run time, if it loads one. */
 export function loadedModule(node) {
-  if (ts.isImportDeclaration(node)) return node.importClause?.isTypeOnly ? undefined : node.moduleSpecifier;
+  if (ts.isImportDeclaration(node)) return node.importClause?.phaseModifier === ts.SyntaxKind.TypeKeyword ? undefined : node.moduleSpecifier;
   if (ts.isExportDeclaration(node)) return node.isTypeOnly ? undefined : node.moduleSpecifier;
   if (ts.isImportEqualsDeclaration(node)) return node.isTypeOnly ? undefined : node.moduleReference.expression;
   if (!ts.isCallExpression(node)) return undefined;
@@ -37,7 +37,7 @@ export function placementProblem(path, files) {
 export function importProblem(path, node) {
   const name = loadedModule(node);
   if (!name) return undefined;
-  if (!ts.isStringLiteralLike(name)) return "the name of an imported module is computed; write it as a literal";
+  if (!ts.isStringLiteralLikeNode(name)) return "the name of an imported module is computed; write it as a literal";
   if (/^quorate(\/|$)/.test(name.text)) return "the package imports itself; use a relative path";
   if (!name.text.startsWith(".")) return undefined;
   const from = posix.dirname(path);

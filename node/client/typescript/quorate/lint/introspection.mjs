@@ -2,7 +2,7 @@
 //
 // It follows constants to their origin, and uses types to recognize a function. It cannot see through a value of type unknown.
 
-import ts from "typescript";
+import * as ts from "typescript/ast";
 import { loadedModule } from "./folders.mjs";
 
 const inspectingModule = /^(node:)?(inspector|v8|vm|module|diagnostics_channel)(\/|$)|\/internal(\/|$)/;
@@ -26,11 +26,11 @@ function isAssignment(node) {
 function memberRead(node) {
   const isOverwritten = isAssignment(node.parent) && node.parent.left === node;
   if (ts.isPropertyAccessExpression(node)) return isOverwritten ? undefined : node.name.text;
-  if (ts.isElementAccessExpression(node)) return ts.isStringLiteralLike(node.argumentExpression) ? node.argumentExpression.text : undefined;
+  if (ts.isElementAccessExpression(node)) return ts.isStringLiteralLikeNode(node.argumentExpression) ? node.argumentExpression.text : undefined;
   const isPattern = ts.isBindingElement(node) && ts.isObjectBindingPattern(node.parent);
   if (isPattern || ts.isImportSpecifier(node)) return (node.propertyName ?? node.name).text;
   if (!/^(Object|Reflect)\.(get|getOwnPropertyDescriptor)$/.test(calleeOf(node))) return undefined;
-  return ts.isStringLiteralLike(node.arguments[1]) ? node.arguments[1].text : undefined;
+  return ts.isStringLiteralLikeNode(node.arguments[1]) ? node.arguments[1].text : undefined;
 }
 
 function importsHooks(node) {
@@ -72,7 +72,7 @@ export class IntrospectionRule {
   isFunction(node) {
     const type = this.checker.getTypeAtLocation(node);
     const signatures = (each) => each.getCallSignatures().length + each.getConstructSignatures().length;
-    return (type.isUnion() ? type.types : [type]).some((each) => signatures(each) > 0 || each.symbol?.name === "Function");
+    return (type.isUnionType() ? type.getTypes() : [type]).some((each) => signatures(each) > 0 || each.getSymbol()?.name === "Function");
   }
 
   patches(node) {
@@ -97,7 +97,7 @@ export class IntrospectionRule {
 
   /** Returns the name's declaration in the same file. A global has none. */
   declarationOf(name) {
-    return this.checker.getSymbolAtLocation(name)?.declarations?.find((each) => each.getSourceFile() === name.getSourceFile());
+    return this.checker.getSymbolAtLocation(name)?.declarations.find((each) => each.path === name.getSourceFile().path)?.resolve();
   }
 
   /** Returns the expression at which a chain of members and constants starts, and whether the chain passes a prototype. */
@@ -108,7 +108,7 @@ export class IntrospectionRule {
     if (calleeOf(node).endsWith(".getPrototypeOf")) return this.originOf(node.arguments[0], true);
     if (ts.isAwaitExpression(node)) return this.originOf(node.expression, isPrototype);
     const declaration = ts.isIdentifier(node) ? this.declarationOf(node) : undefined;
-    const variable = declaration && ts.isBindingElement(declaration) ? ts.walkUpBindingElementsAndPatterns(declaration) : declaration;
+    const variable = ts.findAncestor(declaration, (each) => !ts.isBindingElement(each) && !ts.isBindingPattern(each));
     if (variable && ts.isVariableDeclaration(variable) && variable.initializer) return this.originOf(variable.initializer, isPrototype);
     return { node, declaration, isPrototype };
   }
@@ -124,7 +124,7 @@ export class IntrospectionRule {
   /** Returns whether the object is an argument whose type the SDK does not define. */
   isBorrowed(expression) {
     const { declaration } = this.originOf(expression);
-    if (!declaration || !ts.isParameter(declaration) || !declaration.type) return false;
+    if (!declaration || !ts.isParameterDeclaration(declaration) || !declaration.type) return false;
     const { typeName } = declaration.type;
     const type = typeName && this.declarationOf(typeName.left ?? typeName);
     return !type || ts.isTypeParameterDeclaration(type) || isFromLibrary(type);

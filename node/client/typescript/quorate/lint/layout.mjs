@@ -1,8 +1,9 @@
 // Applies the rules of folders.mjs and introspection.mjs to a source tree. It has no list of exempt files.
 
 import { readdirSync, readFileSync } from "node:fs";
-import { join, posix, sep } from "node:path";
-import ts from "typescript";
+import { join, sep } from "node:path";
+import { createFileSystemWithLib } from "typescript/fs";
+import { API, ScriptTarget } from "typescript/sync";
 import { importProblem, placementProblem } from "./folders.mjs";
 import { IntrospectionRule } from "./introspection.mjs";
 
@@ -15,22 +16,19 @@ export function readTree(directory) {
 }
 
 /** The program has no other packages, which keeps the check fast and independent of the frameworks. */
-function programOf(paths, files) {
-  const options = { strict: true, allowJs: true, target: ts.ScriptTarget.ES2022, lib: ["lib.es2022.d.ts"], types: [] };
-  const host = ts.createCompilerHost(options, true);
-  host.readFile = (name) => (name.startsWith(root) ? files.get(name.slice(root.length)) : ts.sys.readFile(name));
-  host.resolveModuleNameLiterals = (names, importer) => names.map(({ text }) => {
-    const resolvedFileName = posix.join(posix.dirname(importer), text.replace(/\.js$/, ".ts"));
-    return { resolvedModule: text.startsWith(".") ? { resolvedFileName, extension: ts.Extension.Ts } : undefined };
-  });
-  return ts.createProgram(paths.map((path) => root + path), options, host);
+function programOf(api, paths, files) {
+  const compilerOptions = { strict: true, allowJs: true, target: ScriptTarget.ES2022, lib: ["lib.es2022.d.ts"], types: [] };
+  const fileSystem = createFileSystemWithLib(paths.map((path) => [root + path, files.get(path)]));
+  const rootFiles = paths.map((path) => root + path);
+  return api.createSnapshot({ fileSystem, createPrograms: [{ rootFiles, compilerOptions }] }).operation.createdPrograms[0];
 }
 
 /** Returns each problem as "PATH:LINE: TEXT". */
 export function layoutProblems(files) {
   const paths = [...files.keys()].filter((path) => !path.endsWith(".md"));
-  const program = programOf(paths, files);
-  const introspection = new IntrospectionRule(program.getTypeChecker());
+  using api = new API();
+  const program = programOf(api, paths, files);
+  const introspection = new IntrospectionRule(program.getProject().checker);
   const problems = [];
   for (const path of paths) {
     const source = program.getSourceFile(root + path);
@@ -41,10 +39,10 @@ export function layoutProblems(files) {
       const inspection = path.startsWith("introspection/") ? undefined : introspection.problem(node);
       const problem = importProblem(path, node) ?? (inspection && `${inspection}; use an explicit form, or move the code to introspection`);
       if (problem) report(node.getStart(), problem);
-      ts.forEachChild(node, visit);
+      node.forEachChild(visit);
     };
     report(0, placementProblem(path, files));
-    ts.forEachChild(source, visit);
+    source.forEachChild(visit);
   }
   return problems;
 }

@@ -14,7 +14,7 @@ export interface Framework {
 }
 
 export const agentsPackage: Framework = { name: "@openai/agents", tested: "0.20" };
-export const graphPackage: Framework = { name: "@langchain/langgraph", tested: "1.7" };
+export const graphPackage: Framework = { name: "@langchain/langgraph", tested: "1.8" };
 
 const versions = new Map<Framework, string | undefined>();
 

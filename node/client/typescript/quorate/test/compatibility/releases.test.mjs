@@ -7,19 +7,21 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import ts from "typescript";
+import { API, ModuleKind, ScriptTarget } from "typescript/sync";
 import * as current from "../../dist/index.js";
 import { binary, startCluster } from "../cluster.mjs";
 import { beforeFormat7, programs, releases } from "./programs.mjs";
 
 async function importRelease(commit) {
+  using compiler = new API();
+  const compilerOptions = { target: ScriptTarget.ES2022, module: ModuleKind.ES2022 };
   const dir = mkdtempSync(join(tmpdir(), "quorate-sdk-"));
   try {
     const input = execFileSync("git", ["archive", commit], { cwd: new URL("../..", import.meta.url), maxBuffer: Infinity });
     execFileSync("tar", ["-x", "-C", dir], { input });
     for (const name of readdirSync(join(dir, "src"), { recursive: true }).filter((each) => each.endsWith(".ts"))) {
       const source = readFileSync(join(dir, "src", name), "utf8");
-      writeFileSync(join(dir, "src", name.replace(/ts$/, "js")), ts.transpile(source, { target: "es2022", module: "es2022" }));
+      writeFileSync(join(dir, "src", name.replace(/ts$/, "js")), compiler.transpileModule(source, { compilerOptions }).outputText);
     }
     return await import(pathToFileURL(join(dir, "src", "index.js")));
   } finally {
