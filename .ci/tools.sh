@@ -1,5 +1,5 @@
 # Installs the tools of the selected stages, before the first stage runs. Debian packages need root, npm packages
-# need Node.js 20, and conda-forge's programs need micromamba. Whatever has no place in the checkout goes into $tools,
+# need Node.js 26, and conda-forge's programs need micromamba. Whatever has no place in the checkout goes into $tools,
 # which the end of the run deletes.
 
 real_time_tools='binary shell-tools? pip? typescript-worker? typescript-sdk? nginx?'
@@ -18,11 +18,11 @@ declare -A stage_tools=(
   [e2e]="$all_e2e_tools browser?"
   [race]='c-compiler'
   [python]='binary python-agents? python-langgraph?'
-  [typescript]='binary node22 typescript-sdk typescript-frameworks bun?'
+  [typescript]='binary typescript-sdk typescript-frameworks bun?'
   [released-sdks]=$all_e2e_tools
-  [sdk-clients]='binary node22 typescript-sdk typescript-clients python-agents python-clients python-newest'
-  [interop]='binary node22 mcp-server shell-tools? nginx? haproxy? prometheus? tinyproxy? namespaces? typescript-sdk? interop-clients?'
-  [protocols]='node22 protocol-suites'
+  [sdk-clients]='binary typescript-sdk typescript-clients python-agents python-clients python-newest'
+  [interop]='binary mcp-server shell-tools? nginx? haproxy? prometheus? tinyproxy? namespaces? typescript-sdk? interop-clients?'
+  [protocols]='protocol-suites'
   [tutorials]='binary go-modules shell-tools? pip? venv? typescript-sdk?'
   [web]='binary chromium python-web typescript-sdk typescript-web'
   [kubernetes]='binary kubernetes? namespaces?'
@@ -71,21 +71,20 @@ install_tool() {
   python-newest) conda_create python-newest python=3.12 anthropic openai mcp httpx httpx2 ;; # unpinned, to notice a breaking release
   kubernetes) conda_create kubernetes kubernetes-server=1.34 kubernetes-client=1.34 etcd ;;
 
-  node22) has_node 22 || conda_create node22 nodejs=22 ;;
   bun) npm_install bun bun@1.5.0 ;;
   typescript-worker) npm_ci node/client/typescript ;;
   typescript-sdk) npm_ci node/client/typescript/quorate ;;
   typescript-frameworks) npm_ci node/client/typescript/frameworks ;;
   typescript-web) npm_ci docs/examples/web ;;
-  typescript-clients) with_node22 npm_ci node/client/typescript/clients ;;
+  typescript-clients) npm_ci node/client/typescript/clients ;;
   interop-clients)
-    with_node22 npm_ci chaos/e2e/interop/testdata/models &&
-      with_node22 npm_ci chaos/e2e/interop/testdata/clients &&
-      with_node22 npm_ci chaos/e2e/interop/testdata/mcp
+    npm_ci chaos/e2e/interop/testdata/models &&
+      npm_ci chaos/e2e/interop/testdata/clients &&
+      npm_ci chaos/e2e/interop/testdata/mcp
     ;;
   protocol-suites)
-    with_node22 npm_install protocols @redocly/cli@2.77.0 @modelcontextprotocol/conformance@0.2.0-alpha.12 @modelcontextprotocol/inspector@2.12.0 &&
-      with_node22 npm_install a2a @a2a-js/sdk@1.3.0
+    npm_install protocols @redocly/cli@2.101.1 @modelcontextprotocol/conformance@0.2.0-alpha.12 @modelcontextprotocol/inspector@2.19.0 &&
+      npm_install a2a @a2a-js/sdk@1.3.0
     ;;
 
   *)
@@ -132,8 +131,8 @@ missing_tools() {
 
 has() { command -v "$1" >/dev/null; }
 
-# has_node MAJOR succeeds if npm and at least that Node.js version are installed.
-has_node() { has node && has npm && [ "$(node -p 'process.versions.node.split(".")[0]')" -ge "$1" ]; }
+# has_node succeeds if npm and Node.js 26 or later are installed.
+has_node() { has node && has npm && [ "$(node -p 'process.versions.node.split(".")[0]')" -ge 26 ]; }
 
 # apt_install COMMAND PACKAGE... installs the packages unless the command exists.
 apt_install() {
@@ -147,14 +146,12 @@ conda_create() { has micromamba && micromamba create -y -q -p "$conda/$1" -c con
 # with_conda NAME COMMAND... runs a command with the programs of an environment, if that was created.
 with_conda() { PATH=$conda/$1/bin:$PATH "${@:2}"; }
 
-with_node22() { with_conda node22 "$@"; }
-
 # npm_install NAME PACKAGE... installs packages in $tools/NAME.
-npm_install() { has_node 20 && timeout 300 npm install --no-audit --no-fund --loglevel=error --prefix "$tools/$1" "${@:2}"; }
+npm_install() { has_node && timeout 300 npm install --no-audit --no-fund --loglevel=error --prefix "$tools/$1" "${@:2}"; }
 
 # npm_ci DIR installs a directory's locked dependencies. That also compiles the TypeScript SDK, so a failure ends the run.
 npm_ci() {
-  has_node 20 || return
+  has_node || return
   if ! (cd "$1" && timeout 300 npm ci --no-audit --no-fund --loglevel=error); then
     rm -rf "$1/node_modules" # tests must not find a partial installation
     exit 1

@@ -12,9 +12,9 @@ bench: build
 # raftstore, sched, or baseline (another build; add ARGS="-baseline PATH").
 # durable-keyed compares messages to keys with Restate's virtual objects.
 # durable, durable-replicated and durable-waiting compare steps with DBOS and Restate;
-# they need Node.js 24, PostgreSQL and the npm registry.
+# they need Node.js 26, PostgreSQL and the npm registry.
 # sdk compares the TypeScript and Python SDKs with BullMQ and Celery over five rounds;
-# it needs Node.js 24, redis-server, the npm registry, and micromamba or pip.
+# it needs Node.js 26, redis-server, the npm registry, and micromamba or pip.
 # sites and sites-bytes compare a link with a NATS leaf node; sites-bytes needs DURATION=220s.
 # shell compares quorate batch with GNU parallel and xargs -P; it ignores DURATION.
 # DURATION: measured period per metric and round; use 30s for sustained load.

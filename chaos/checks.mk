@@ -76,7 +76,7 @@ kills: build
 	$(TEST) -tags e2e -count=1 -v -run '^TestKills$$' $(ARGS) ./chaos/e2e/applications -args -kills $(KILLS) -quorate '$(CURDIR)/bin/quorate'
 
 # Runs the crew's scenario with the real Claude Code, Codex, Gemini CLI and opencode against a scripted
-# model, in a loopback-only network namespace. `make e2e` runs it with stand-ins. Needs Linux, Node.js 22,
+# model, in a loopback-only network namespace. `make e2e` runs it with stand-ins. Needs Linux, Node.js 26,
 # git, unshare and ip. AGENTS names an npm project that has the agents, instead of the pinned versions.
 AGENTS ?=
 crew-agents: build

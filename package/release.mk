@@ -25,7 +25,7 @@ package: release
 	version=$(PACKAGE_VERSION) && package/build.sh "$$version"
 	@ls -l dist/*.deb
 
-# The Python wheel and the npm tarball. Needs pip and Node.js 20.
+# The Python wheel and the npm tarball. Needs pip and Node.js 26.
 sdk-packages:
 	@mkdir -p dist
 	python3 -m pip wheel --no-index --no-deps --wheel-dir dist node/client/python

@@ -25,12 +25,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # go.mod names only the first release, without its security fixes
           cache-dependency-path: "**/go.sum"
       - uses: actions/setup-node@v5
         with:
-          node-version: 20 # the oldest that the SDK supports; .ci/tools.sh installs a newer one where a stage needs it
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none

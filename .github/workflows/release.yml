@@ -22,12 +22,12 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v6
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           check-latest: true # go.mod names only the first release, without its security fixes
           cache: false # build only from the tagged source
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - name: Check that the tag matches the source's version
         run: package/version.sh
       - name: Build

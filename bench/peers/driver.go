@@ -20,7 +20,7 @@ const driverTimeout = 30 * time.Minute
 func runDriver(ctx context.Context, o Options, driver, system string, args []string) ([]Value, error) {
 	const check = "process.exit(parseInt(process.versions.node) >= 24 ? 0 : 1)"
 	if exec.CommandContext(ctx, "node", "-e", check).Run() != nil {
-		return nil, errors.Join(ctx.Err(), errors.New("the workload needs Node.js 24 or later in PATH"))
+		return nil, errors.Join(ctx.Err(), errors.New("the workload needs Node.js 26 or later in PATH"))
 	}
 	ctx, cancel := context.WithTimeout(ctx, o.WarmUp+o.Duration+driverTimeout)
 	defer cancel()

@@ -17,7 +17,7 @@
 //
 // The model is scripted in both, and usage limits are simulated, so the tests say nothing about the quality of an
 // agent's changes. The real agents run only in a loopback-only network namespace, with an empty environment, a
-// scratch home directory and a fake key. They need Linux, Node.js 22, git, unshare and ip.
+// scratch home directory and a fake key. They need Linux, Node.js 26, git, unshare and ip.
 //
 //   - TestTwentyTasks covers conflicts, failing tests, reviews, questions, budgets, usage limits, and kills of the
 //     runner and the leader. Each task must be merged exactly once, or be reported with its reason and its work on a

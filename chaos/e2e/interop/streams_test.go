@@ -78,9 +78,6 @@ setInterval(() => {}, 1000);
 // An EventSource follows a task through nginx while each node is killed in turn.
 func TestEventSourceThroughKills(t *testing.T) {
 	need(t, "nginx", "node")
-	if _, err := run(t, nil, "node", "--experimental-eventsource", "-e", "EventSource"); err != nil {
-		t.Skip("Node.js has no EventSource") // it needs 20.18
-	}
 	c := start(t, proc.Config{})
 	f := behind(c, strings.ReplaceAll(upstream(c), ";", " max_fails=0;")+"server { listen ADDR; location / { proxy_pass http://quorate; } }", false)
 	h := hold(t, client.Config{URLs: c.URLs()})

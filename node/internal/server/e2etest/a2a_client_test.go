@@ -26,7 +26,7 @@ var a2aClient = flag.String("a2a-client", "", "directory in which npm installed 
 // The official JavaScript SDK can submit tasks and receive updates.
 func TestA2AClient(t *testing.T) {
 	if *a2aClient == "" {
-		t.Skip("needs Node.js 20 and the A2A SDK; .ci/run passes -a2a-client") // not every machine has npm
+		t.Skip("needs Node.js 26 and the A2A SDK; .ci/run passes -a2a-client") // not every machine has npm
 	}
 	c := realtime.Start(t, 1, realtime.Single)
 	n := c.Nodes[0]

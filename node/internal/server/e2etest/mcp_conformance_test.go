@@ -18,7 +18,7 @@ var conformance = flag.String("conformance", "", "directory in which npm install
 // The server passes the scenarios of the public conformance suite that need no predefined tools.
 func TestMCPConformance(t *testing.T) {
 	if *conformance == "" {
-		t.Skip("needs Node.js 22 and the conformance suite; .ci/run passes -conformance") // not every machine has npm
+		t.Skip("needs Node.js 26 and the conformance suite; .ci/run passes -conformance") // not every machine has npm
 	}
 	c := realtime.Start(t, 1, realtime.Single)
 	bin := filepath.Join(*conformance, "node_modules")
@@ -40,7 +40,7 @@ func TestMCPInspector(t *testing.T) {
 	bin := filepath.Join(*conformance, "node_modules")
 	inspector := filepath.Join(bin, ".bin", "mcp-inspector")
 	if _, err := os.Stat(inspector); *conformance == "" || err != nil {
-		t.Skip("needs Node.js 22 and the MCP inspector; .ci/run passes -conformance") // not every machine has npm
+		t.Skip("needs Node.js 26 and the MCP inspector; .ci/run passes -conformance") // not every machine has npm
 	}
 	c := realtime.Start(t, 1, realtime.Single)
 	for _, args := range [][]string{{"tools/list", "--strict"}, {"resources/list"}, {"tools/list", "--strict", "--protocol-era", "modern"}, {"resources/templates/list", "--protocol-era", "modern"}} {
