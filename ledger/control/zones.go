@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
 )
@@ -27,7 +28,7 @@ func (c *Control) nodeZone(x *NodeZone) shard.Outcome {
 	m.Zone = x.Zone
 	c.members.put(&m)
 	c.replan()
-	c.record(shard.Record{Verb: shard.VerbNodeState, Actor: m.NodeID, Detail: wire.Cut(fmt.Sprintf("node %s: zone %q", m.NodeID, m.Zone), wire.MaxDetailBytes)})
+	c.record(shard.Record{Verb: shard.VerbNodeState, Actor: m.NodeID, Detail: wire.Cut(fmt.Sprintf("node %s: zone %s", m.NodeID, stable.Quote(m.Zone)), wire.MaxDetailBytes)})
 	return shard.Outcome{}
 }
 

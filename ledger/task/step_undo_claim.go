@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/ledger/internal/wire"
 	"github.com/quorate/quorate/ledger/shard"
@@ -451,5 +452,6 @@ func (t *Tasks) blockUndo(i uint32, e *entry, reason string) {
 	r := e.steps.recovery
 	r.sharing.claims = undoClaims{}
 	r.undo.busy = true
-	t.haltUndo(i, e, cause.UndoBlocked, fmt.Sprintf("step %.80q cannot be undone: %s", t.passOver(i, e, undoBlocked), reason))
+	step := stable.Appendf(nil, "%.80q", t.passOver(i, e, undoBlocked))
+	t.haltUndo(i, e, cause.UndoBlocked, fmt.Sprintf("step %s cannot be undone: %s", step, reason))
 }

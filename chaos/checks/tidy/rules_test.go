@@ -27,6 +27,7 @@ var mayImport = []struct {
 	{"ledger/task", []string{"ledger/cause", "ledger/internal", "ledger/shard"}},
 	{"ledger", nil},
 	{"raftstore", []string{"ledger"}},
+	{"internal/stable", nil},
 	{"sched", nil},
 	{"gossip", nil},
 	{"node/api/backlog", []string{"node/api", "ledger/cause"}},
@@ -63,6 +64,9 @@ func imports(tr *tree) (found []finding) {
 		for _, spec := range f.ast.Imports {
 			to, ok := ours(spec)
 			if to == "chaos/testseed" && (f.test() || f.dir() == "node/internal/nodetest") {
+				continue
+			}
+			if to == "internal/stable" { // it replaces encoders of the standard library
 				continue
 			}
 			if to == "node/internal/nodetest/memnet" && f.test() { // virtual time needs a network without sockets

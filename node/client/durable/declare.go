@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -186,7 +187,7 @@ func (d *Declared[In, Out]) settings(in In, u use, options []Option) (s settings
 	if err = errors.Join(s.set(d.use, d.defaults), s.set(u, options)); err != nil {
 		return s, err
 	}
-	if s.spec.Input, err = json.Marshal(in); err != nil {
+	if s.spec.Input, err = stable.JSON(in); err != nil {
 		return s, fmt.Errorf("durable: the input is not JSON: %w", err)
 	}
 	if s.keyOf != nil && s.spec.IdempotencyKey == "" {

@@ -2,12 +2,12 @@ package durable
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -18,7 +18,7 @@ func (h *Handle[Out]) Signal(ctx context.Context, name string, value any, option
 		return err
 	}
 	in := api.SignalRequest{Name: name, Key: set.spec.IdempotencyKey}
-	if in.Value, err = json.Marshal(value); err != nil {
+	if in.Value, err = stable.JSON(value); err != nil {
 		return fmt.Errorf("durable: the value for %q is not JSON: %w", name, err)
 	}
 	log := requestLogOf(ctx)

@@ -12,13 +12,13 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -59,7 +59,7 @@ func (l *requestLog) digest(ctx context.Context, key string, content ...any) str
 	if l == nil || key != "" {
 		return ""
 	}
-	sum := sha256.Sum256(append(fmt.Appendf(nil, "%q", content), canonicalCheckpoint(ctx)...))
+	sum := sha256.Sum256(append(stable.Appendf(nil, "%q", content), canonicalCheckpoint(ctx)...))
 	return hex.EncodeToString(sum[:requestDigestBytes])
 }
 

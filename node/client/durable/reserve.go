@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -98,7 +99,7 @@ func (a *Attempt) claimBlock(ctx context.Context, q *api.NewReservation) *block 
 		in, prefix = s, s.name+"/"
 	}
 	identity := append([]string{prefix, q.Name, q.Repository, q.Mode}, slices.Sorted(slices.Values(q.Paths))...)
-	digest := fmt.Sprintf("%.6x", sha256.Sum256(fmt.Appendf(nil, "%q", identity)))
+	digest := fmt.Sprintf("%.6x", sha256.Sum256(stable.Appendf(nil, "%q", identity)))
 	if in.blocks == nil {
 		in.blocks = map[string]int{}
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/internal/retrywatch"
@@ -66,7 +67,7 @@ func (d *Declared[In, Out]) sendRequest(ctx context.Context, key, name string, v
 	if d.isKeyed() { // the declared deadline counts from the start of each run
 		in.Task.Deadline = nil
 	}
-	if in.Value, err = json.Marshal(value); err != nil {
+	if in.Value, err = stable.JSON(value); err != nil {
 		return in, fmt.Errorf("durable: the message %q is not JSON: %w", name, err)
 	}
 	if d.limit != nil {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
 )
@@ -131,9 +132,9 @@ func (d *Declared[In, Out]) wait(name string, in In, u use, options []Option) Wa
 		return Wait{err: client.Permanent(fmt.Errorf("%w (step %q)", err, name))}
 	}
 	spec := &set.spec
-	identity := fmt.Appendf(nil, "%q %q %q %s", spec.Action, spec.Target, spec.IdempotencyKey, spec.Input)
+	identity := append(stable.Appendf(nil, "%q %q %q ", spec.Action, spec.Target, spec.IdempotencyKey), spec.Input...)
 	if spec.Customer != "" {
-		identity = fmt.Appendf(identity, " %q", spec.Customer)
+		identity = stable.Appendf(identity, " %q", spec.Customer)
 	}
 	sum := sha256.Sum256(identity)
 	return Wait{name: name, kind: api.StepChild, prepare: d.putLimit, keyWarning: d.keyWarning, outageWait: set.outageWait, undo: set.undo, check: func() error { return checkPayload("input", in) },

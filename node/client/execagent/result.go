@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api/textfile"
 )
 
@@ -20,7 +21,7 @@ func result(out []byte) json.RawMessage {
 	if json.Valid(out) {
 		return out
 	}
-	b, err := json.Marshal(string(out))
+	b, err := stable.JSON(string(out))
 	if err != nil {
 		return nil // a string always marshals
 	}

@@ -18,6 +18,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -69,7 +70,7 @@ func RunStep(ctx context.Context, cfg StepConfig) error {
 	}
 	defer conn.Close()
 	agent := agentConn{conn, json.NewDecoder(conn), cfg.Stderr}
-	reply, err := agent.ask(ctx, stepBegin{secret, os.Getenv(stepParentEnv), cfg.Name, fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q", cfg.Command)))})
+	reply, err := agent.ask(ctx, stepBegin{secret, os.Getenv(stepParentEnv), cfg.Name, fmt.Sprintf("%x", sha256.Sum256(stable.Appendf(nil, "%q", cfg.Command)))})
 	if err == nil && reply.Step == nil {
 		end, failure := cfg.run(ctx, reply.Name)
 		end.Notify = cfg.Stderr != nil

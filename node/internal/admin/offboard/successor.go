@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
@@ -43,7 +44,7 @@ func objectsOf(c *control.Control) (list []object) {
 		if x.Kind() == successionKind {
 			continue
 		}
-		name := fmt.Sprintf("%.16x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", x.Writer.Name, writersFleet(&x), x.Writer.Token)))
+		name := fmt.Sprintf("%.16x", sha256.Sum256(stable.Appendf(nil, "%q %q %q", x.Writer.Name, writersFleet(&x), x.Writer.Token)))
 		var to succession
 		if stored := c.Resource(control.ResourceID{Kind: successionKind, Name: name}); stored != nil && json.Unmarshal(stored.JSON, &to) == nil {
 			x.Writer = ledger.Principal{Name: to.Name, Token: to.Token, Fleet: to.Fleet, Level: x.Writer.Level}

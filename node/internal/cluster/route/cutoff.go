@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"fmt"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
@@ -39,7 +39,7 @@ func (n *Router) Cutoff(ctx context.Context, subject string, shards ...uint32) (
 	case r.Key == "":
 		return now, nil
 	}
-	key := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", api.CallerOf(ctx).Fleet, subject, r.Key))
+	key := sha256.Sum256(stable.Appendf(nil, "%q %q %q", api.CallerOf(ctx).Fleet, subject, r.Key))
 	c := &control.CutoffPut{Key: [16]byte(key[:16]), Cutoff: now.String()}
 	o, err := n.Commit(ctx, spec.ControlShard, c, problem.RefusedChange)
 	if err != nil {

@@ -26,6 +26,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/cause"
 	"github.com/quorate/quorate/node/api"
@@ -45,7 +46,7 @@ var anyVerifier = json.RawMessage(`{"person":"*"}`)
 // seriesName returns a name that only this cluster can derive from parts.
 func seriesName(key []byte, parts ...string) string {
 	mac := hmac.New(sha256.New, key)
-	fmt.Fprintf(mac, "tool call %q", parts)
+	mac.Write(stable.Appendf(nil, "tool call %q", parts))
 	return instancePrefix + hex.EncodeToString(mac.Sum(nil)[:16])
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
@@ -185,5 +186,5 @@ func requestDigest(action, target, key string, input []byte) [32]byte {
 		input = []byte("null")
 	}
 	sum := text.Digest(input)
-	return sha256.Sum256(fmt.Appendf(sum[:], "%q %q %q", action, target, key))
+	return sha256.Sum256(stable.Appendf(sum[:], "%q %q %q", action, target, key))
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
@@ -42,7 +43,7 @@ func (n *Tasks) Fork(ctx context.Context, id string, r api.ForkRequest) (api.Tas
 	if t.ReadyAt == nil { // it has never passed its dependencies
 		s.After, s.OnDependencyFailure = t.After, t.OnDependencyFailure
 	}
-	request := sha256.Sum256(fmt.Appendf(source[:], "%q %q", r.FromStep, cmp.Or(r.Key, fmt.Sprint(n.Random()))))
+	request := sha256.Sum256(stable.Appendf(source[:], "%q %q", r.FromStep, cmp.Or(r.Key, fmt.Sprint(n.Random()))))
 	// The ledger copies within one shard, and a request that is repeated after growth must get the same key.
 	for i := 0; i == 0 || !n.Growth().Generations.AlwaysOwns(source.Shard(), s.FleetID, s.IdempotencyKey); i++ {
 		s.IdempotencyKey = fmt.Sprintf("fork-%x-%d", request[:16], i)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"fmt"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/task"
 	"github.com/quorate/quorate/node/api"
@@ -35,7 +35,7 @@ func (n *Tasks) newRetryCall(id ledger.TaskID, by string, choice RetryChoice) re
 	case choice.key == "":
 		call.key = max(n.Random(), 1)
 	default:
-		sum := sha256.Sum256(fmt.Appendf(nil, "%s %q %q %t", id, choice.key, choice.FromStep, choice.Force))
+		sum := sha256.Sum256(stable.Appendf(nil, "%s %q %q %t", id, choice.key, choice.FromStep, choice.Force))
 		call.key = max(binary.BigEndian.Uint64(sum[:]), 1)
 	}
 	return call

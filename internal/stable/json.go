@@ -1,0 +1,54 @@
+package stable
+
+import (
+	"bytes"
+	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
+	"errors"
+	"unicode/utf8"
+)
+
+var (
+	replacement        = []byte("\uFFFD")
+	escapedReplacement = []byte(`\ufffd`)
+)
+
+// JSON is like [json.Marshal], but writes each invalid byte of a value of type string as the escape \ufffd.
+// Map keys and named string types keep the encoding of the current Go release.
+func JSON(v any) ([]byte, error) {
+	plain, err := json.Marshal(v)
+	if err != nil || !bytes.Contains(plain, replacement) {
+		return plain, err
+	}
+	escaped, err := jsonv2.Marshal(v, json.DefaultOptionsV1(), jsonv2.WithMarshalers(jsonv2.MarshalToFunc(writeInvalid)))
+	if err != nil || !bytes.Equal(unescape(escaped), unescape(plain)) { // writeInvalid does not know the tag option ",string"
+		return plain, nil
+	}
+	return escaped, nil
+}
+
+func unescape(b []byte) []byte { return bytes.ReplaceAll(b, escapedReplacement, replacement) }
+
+// writeInvalid encodes a string that is not valid UTF-8, and leaves the others to the default encoder.
+func writeInvalid(e *jsontext.Encoder, s string) error {
+	if utf8.ValidString(s) {
+		return errors.ErrUnsupported
+	}
+	quoted, _ := json.Marshal(s) // a string always marshals
+	out := make([]byte, 0, 2*len(quoted))
+	for i, r := range s {
+		if r != utf8.RuneError {
+			continue
+		}
+		var before []byte
+		before, quoted, _ = bytes.Cut(quoted, replacement)
+		out = append(out, before...)
+		if _, size := utf8.DecodeRuneInString(s[i:]); size == 1 {
+			out = append(out, escapedReplacement...)
+		} else {
+			out = append(out, replacement...)
+		}
+	}
+	return e.WriteValue(append(out, quoted...))
+}

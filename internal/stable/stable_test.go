@@ -1,0 +1,58 @@
+package stable
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"testing"
+	"unicode"
+)
+
+// The expected values of the next three tests are the output of Go 1.26.8.
+
+func TestQuoteOfEveryCharacter(t *testing.T) {
+	const want = "43460c814caca9055af7a71b085e6205c04368606859e4e2f15c24e6cee19a0c"
+	sum := sha256.New()
+	for r := range rune(unicode.MaxRune + 1) {
+		sum.Write([]byte(Quote(string(r))))
+	}
+	if got := fmt.Sprintf("%x", sum.Sum(nil)); got != want {
+		t.Errorf("the digest of all quoted characters is %s, want %s", got, want)
+	}
+}
+
+func TestAppendf(t *testing.T) {
+	const want = "\U0001FAE9 " + `["é\U0001fae9\xff" "\u2ffc😀"] true`
+	if got := Appendf([]byte("\U0001FAE9 "), "%q %t", []any{"é\U0001FAE9\xff", []byte("\u2FFC😀")}, true); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestJSON(t *testing.T) {
+	type tagged struct {
+		Text  string `json:"text"`
+		Empty string `json:"empty,omitempty"`
+	}
+	for _, tc := range []struct {
+		value any
+		want  string
+	}{
+		{"<é>", `"\u003cé\u003e"`},
+		{"\uFFFD", "\"\uFFFD\""},
+		{"\xe2\x82<\uFFFD\\ufffd\xff", `"\ufffd\ufffd\u003c` + "\uFFFD" + `\\ufffd\ufffd"`},
+		{map[string]any{"b": []any{"\xc3", nil}, "a": 1}, `{"a":1,"b":["\ufffd",null]}`},
+		{&tagged{Text: "Gr\xf6"}, `{"text":"Gr\ufffd"}`},
+	} {
+		if got, err := JSON(tc.value); err != nil || string(got) != tc.want {
+			t.Errorf("%+q: got %s, %v; want %s", tc.value, got, err, tc.want)
+		}
+	}
+}
+
+func TestJSONKeepsTheStringOption(t *testing.T) {
+	got, err := JSON(struct {
+		Text string `json:",string"`
+	}{"\xff"})
+	if want := "{\"Text\":\"\\\"\uFFFD\\\"\"}"; err != nil || string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
