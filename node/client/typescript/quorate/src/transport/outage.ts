@@ -4,6 +4,7 @@
 
 import { STATUS_CODES } from "node:http";
 import { CancelledError, NotDoneError, PermanentError, ReleaseError, TaskFailedError, UnavailableError } from "../core/errors.js";
+import { hasAbortedAiRequest } from "../introspection/ai-requests.js";
 import { hasModelClientFrame } from "../introspection/stacks.js";
 import { isBrokenCall, isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 
@@ -222,5 +223,6 @@ function isFromModelClient(thrown: unknown): boolean {
   const error = Object(thrown);
   if (modelErrors.has(error) || /^(APIConnectionTimeoutError|APIUserAbortError|APIConnectionError)$/.test(error.constructor?.name)) return true;
   if (/^AI_/.test(error.name)) return true;
-  return thrown instanceof DOMException && (/ timeout of \d+ms exceeded$/.test(thrown.message) || hasModelClientFrame(thrown));
+  if (!(thrown instanceof DOMException)) return false;
+  return / timeout of \d+ms exceeded$/.test(thrown.message) || hasAbortedAiRequest(thrown) || hasModelClientFrame(thrown);
 }
