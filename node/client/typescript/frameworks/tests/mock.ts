@@ -67,7 +67,7 @@ function respond(http: ServerResponse, n: number, stream: boolean, { text, calls
   for (const [index, item] of output.entries()) {
     send("response.output_item.added", { output_index: index, item });
     for (const delta of item === message ? text!.split(/(?= )/) : []) send("response.output_text.delta", { item_id: item.id, output_index: index, content_index: 0, delta });
-    if (cut === "close") http.socket?.end();
+    if (cut === "close") http.write("", () => http.socket?.end()); // Node.js buffers the earlier writes
     if (cut === "error") send("error", { sequence_number: 9, error: { type: "server_error", code: "server_error", message: "mock error", param: null } });
     if (cut) return;
     send("response.output_item.done", { output_index: index, item });

@@ -38,7 +38,7 @@ test.concurrent("the error of a piped stream fails only its task", async (c) => 
 
 test.concurrent.for([
   ["in a worker thread", ["-e", 'new worker_threads.Worker("./tests/restored.mjs")'], /\[1,1,1\]$/],
-  ["without an inspector", ["--permission", "--allow-fs-read=*", "tests/restored.mjs"], /no node:inspector.*\[1,0,0\]$/s],
+  ["without an inspector", ["--permission", "--allow-fs-read=*", "--allow-net", "tests/restored.mjs"], /no node:inspector.*\[1,0,0\]$/s],
 ] as const)("a replay restores the state that it can reach %s", async ([, args, expected], c) => {
   const { env } = await mock(c, script(["add"]));
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: { ...process.env, ...env } });

@@ -343,6 +343,6 @@ describe("a framework without a private member", async () => {
     const [a] = durableTools([graphTool(() => 1, { name: "a", schema: z.object({}) })], { toolState: {} });
     const config = { metadata: { langgraph_step: 1 }, configurable: { checkpoint_ns: "", __pregel_scratchpad: scratchpad } };
     const done = await inRunner(() => a.invoke({ type: "tool_call", id: "a", name: "a", args: {} }, config));
-    expect(done.error).toMatch(new RegExp(`@langchain/langgraph 1\\.7\\.\\d+ lacks ${member}.*langgraph@1\\.7`));
+    expect(done.error).toMatch(new RegExp(`@langchain/langgraph 1\\.8\\.\\d+ lacks ${member}.*langgraph@1\\.8`));
   });
 });
