@@ -40,7 +40,8 @@ func TestReleasedDeclarations(t *testing.T) {
 					moved[short(types.Unalias(alias.Type()))] = short(alias.Type())
 				}
 				if alias, ok := o.Type().(*types.Alias); ok && alias.Obj() == o {
-					if target, ok := alias.Rhs().(*types.Alias); ok && target.Obj().Name() == name { // an alias that has moved
+					// The target is an alias that has moved, or one of the standard library, such as json.RawMessage.
+					if target, ok := alias.Rhs().(*types.Alias); ok && (target.Obj().Name() == name || !strings.HasPrefix(target.Obj().Pkg().Path(), module)) {
 						moved[short(target)] = short(alias)
 					}
 				}

@@ -190,7 +190,7 @@ func parseTask(result []byte, id string) (*remoteTask, error) {
 	if err := json.Unmarshal(result, &x); err != nil {
 		return nil, invalid("%.200v", err)
 	}
-	t := &remoteTask{id: id, state: x.Status.State, text: x.Status.Message.text(), textID: fmt.Sprintf("%.256s", x.Status.Message.ID)}
+	t := &remoteTask{id: id, state: x.Status.State, text: x.Status.Message.text(), textID: fmt.Sprintf("%.256s", []byte(x.Status.Message.ID))}
 	t.notDone = t.ended() && slices.ContainsFunc(x.Status.Message.Parts, statesNotDone)
 	switch {
 	case x.ID != id:

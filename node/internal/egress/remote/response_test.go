@@ -70,3 +70,11 @@ func FuzzAgentCard(f *testing.F) {
 		}
 	})
 }
+
+// A saved reply contains the question's ID, so another text for an absent ID would make the question look new.
+func TestStatusMessageWithoutID(t *testing.T) {
+	got, err := parseTask([]byte(`{"id":"t","status":{"state":"TASK_STATE_INPUT_REQUIRED","message":{"parts":[{"text":"?"}]}}}`), "t")
+	if err != nil || got.textID != "" {
+		t.Errorf("got %+v, %v; want an empty textID", got, err)
+	}
+}
