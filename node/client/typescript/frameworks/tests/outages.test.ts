@@ -13,7 +13,7 @@ import { durableRunner } from "quorate/openai-agents";
 import { runTask } from "quorate/testing";
 import { afterAll, describe, expect, test } from "vitest";
 import { serveTable, table } from "../../quorate/test/outage-table.mjs";
-import { watchAiRequests } from "../node_modules/quorate/dist/introspection/ai-requests.js";
+import { watchAiErrors } from "../node_modules/quorate/dist/introspection/ai-telemetry.js";
 import { faultOf } from "../node_modules/quorate/dist/transport/outage.js";
 import { eventually, example, perform, quiet, unique } from "./helpers.ts";
 import { mock, type Reply } from "./mock.ts";
@@ -35,7 +35,7 @@ const clients: Record<string, (url: string, timeout: number) => Promise<unknown>
 
 for (const [name, call] of Object.entries(clients)) {
   test(`the errors of ${name} follow the shared table`, async () => {
-    watchAiRequests(); // as before a handler's run
+    watchAiErrors(); // as before a handler's run
     for (const row of table) {
       const fault = await call(server.urlOf(row), server.timeoutOf(row)).then(() => expect.unreachable(), (e) => faultOf(e));
       const isPaid = row.fault === "response_timeout" && !name.startsWith("axios");

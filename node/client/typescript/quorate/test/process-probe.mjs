@@ -29,7 +29,7 @@ async function snapshot() {
   await null; // a promise's continuation has an ID only while async hooks are enabled
   state.set("async hooks", executionAsyncId() !== 0);
   state.set("child processes", hasSubscribers("child_process"));
-  state.set("failed requests", hasSubscribers("undici:request:error"));
+  state.set("AI SDK errors", hasSubscribers("tracing:ai:telemetry:error"));
   state.set("listeners", process.eventNames().map((event) => `${String(event)} ${process.listenerCount(event)}`).join());
   state.set("timers", process.getActiveResourcesInfo().filter((kind) => kind === "Timeout").length);
   state.set("environment", JSON.stringify(process.env));

@@ -4,7 +4,7 @@
 
 import { STATUS_CODES } from "node:http";
 import { CancelledError, NotDoneError, PermanentError, ReleaseError, TaskFailedError, UnavailableError } from "../core/errors.js";
-import { hasAbortedAiRequest } from "../introspection/ai-requests.js";
+import { isReportedByAiSdk } from "../introspection/ai-telemetry.js";
 import { hasModelClientFrame } from "../introspection/stacks.js";
 import { isBrokenCall, isClientTimeout, isServiceUnavailable, statusOf } from "./client-errors.js";
 
@@ -224,5 +224,5 @@ function isFromModelClient(thrown: unknown): boolean {
   if (modelErrors.has(error) || /^(APIConnectionTimeoutError|APIUserAbortError|APIConnectionError)$/.test(error.constructor?.name)) return true;
   if (/^AI_/.test(error.name)) return true;
   if (!(thrown instanceof DOMException)) return false;
-  return / timeout of \d+ms exceeded$/.test(thrown.message) || hasAbortedAiRequest(thrown) || hasModelClientFrame(thrown);
+  return / timeout of \d+ms exceeded$/.test(thrown.message) || isReportedByAiSdk(thrown) || hasModelClientFrame(thrown);
 }

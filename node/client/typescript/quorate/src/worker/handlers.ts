@@ -8,7 +8,7 @@ import { typeName } from "../core/options.js";
 import type { Validator } from "../core/step-types.js";
 import { settles } from "../core/timers.js";
 import type { EffectFunction, Handler, Task } from "../core/types.js";
-import { watchAiRequests } from "../introspection/ai-requests.js";
+import { watchAiErrors } from "../introspection/ai-telemetry.js";
 import { stopEarlierProcesses, trackProcesses, warnOfLeftProcess } from "../introspection/child-processes.js";
 import { observeRaces } from "../introspection/races.js";
 import { readsArguments } from "../introspection/source-text.js";
@@ -42,7 +42,7 @@ export function taskPerformer<In>(handler: Handler<In, unknown>, parse?: Validat
   observeRaces();
   const perform: Performer = async (attempt) => {
     trackProcesses();
-    watchAiRequests();
+    watchAiErrors();
     const settlement = await performHandler(attempt, handler, parse);
     attempt.isCleanedUp = true;
     if (attempt.cleanups) await cleanUp(attempt);
