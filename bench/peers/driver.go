@@ -18,7 +18,7 @@ const driverTimeout = 30 * time.Minute
 
 // runDriver measures a system once with a TypeScript program, which prints its values as JSON.
 func runDriver(ctx context.Context, o Options, driver, system string, args []string) ([]Value, error) {
-	const check = "process.exit(parseInt(process.versions.node) >= 24 ? 0 : 1)"
+	const check = "process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)"
 	if exec.CommandContext(ctx, "node", "-e", check).Run() != nil {
 		return nil, errors.Join(ctx.Err(), errors.New("the workload needs Node.js 26 or later in PATH"))
 	}

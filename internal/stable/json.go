@@ -15,7 +15,7 @@ var (
 )
 
 // JSON is like [json.Marshal], but writes each invalid byte of a value of type string as the escape \ufffd.
-// Map keys and named string types keep the encoding of the current Go release.
+// For map keys, named string types and marshalers, see [EarlierJSON].
 func JSON(v any) ([]byte, error) {
 	plain, err := json.Marshal(v)
 	if err != nil || !bytes.Contains(plain, replacement) {
@@ -26,6 +26,15 @@ func JSON(v any) ([]byte, error) {
 		return plain, nil
 	}
 	return escaped, nil
+}
+
+// EarlierJSON returns what Go 1.26 wrote instead of encoded, if each U+FFFD in it replaces an invalid byte. It reports
+// whether that differs. A lookup of stored digests must try both, because [JSON] cannot see into every type.
+func EarlierJSON(encoded []byte) ([]byte, bool) {
+	if !bytes.Contains(encoded, replacement) {
+		return encoded, false
+	}
+	return bytes.ReplaceAll(encoded, replacement, escapedReplacement), true
 }
 
 func unescape(b []byte) []byte { return bytes.ReplaceAll(b, escapedReplacement, replacement) }

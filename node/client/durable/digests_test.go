@@ -3,6 +3,7 @@ package durable
 import (
 	"testing"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -21,6 +22,25 @@ func TestDigestsDoNotDependOnTheGoRelease(t *testing.T) {
 	} {
 		if tc.got != tc.want {
 			t.Errorf("%s: the digest is %q, want %q", name, tc.got, tc.want)
+		}
+	}
+}
+
+// With Go 1.26, the encoding of every type escaped the replacement of an invalid byte.
+func TestSubmissionRecordedWithGo126IsReplayed(t *testing.T) {
+	type label string
+	input, err := stable.JSON(label("Gr\xc3"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, customer := range []string{"", "acme"} {
+		var l requestLog
+		recorded := l.matchSubmission(t.Context(), &api.TaskSpec{Input: []byte(`"Gr\ufffd"`), Customer: customer})
+		l.add([]string{recorded.key + "=first"}, true)
+		for _, want := range []string{"first", ""} {
+			if got := l.matchSubmission(t.Context(), &api.TaskSpec{Input: input, Customer: customer}); got.id != want {
+				t.Errorf("customer %q: the submission matches the task %q, want %q", customer, got.id, want)
+			}
 		}
 	}
 }

@@ -23,10 +23,14 @@ func (h *Handle[Out]) Signal(ctx context.Context, name string, value any, option
 	}
 	log := requestLogOf(ctx)
 	digest := log.digest(ctx, in.Key, h.ID, name, []byte(in.Value))
+	wasSent := log.replay(digest) != ""
+	if value, differs := stable.EarlierJSON(in.Value); !wasSent && differs {
+		wasSent = log.replay(log.digest(ctx, in.Key, h.ID, name, value)) != ""
+	}
 	if in.Key == "" {
 		in.Key = "auto-" + randomName() // a retry after a lost response must not deliver it again
 	}
-	switch wasSent := log.replay(digest) != ""; {
+	switch {
 	case wasSent && h.replayed != nil:
 		return h.replayed.skipSignal(ctx, in)
 	case wasSent:

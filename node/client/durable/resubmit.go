@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client/internal/causes"
 )
@@ -74,15 +75,26 @@ type submissionMatch struct {
 	needCheck bool
 }
 
-func (l *requestLog) matchSubmission(ctx context.Context, spec *api.TaskSpec) submissionMatch {
+// replaySubmission returns the ID of the task that an equal submission has created, or "", and the submission's digest.
+func (l *requestLog) replaySubmission(ctx context.Context, spec *api.TaskSpec) (id, digest string) {
 	plain := l.submissionDigest(ctx, spec)
-	digest := plain
+	digest = plain
 	if spec.Customer != "" {
 		digest = l.digest(ctx, spec.IdempotencyKey, plain, spec.Customer)
 	}
-	id := l.replay(digest)
+	id = l.replay(digest)
 	if id == "" && digest != plain { // a deploy that adds the customer must not repeat the submission
 		id = l.replay(plain)
+	}
+	return id, digest
+}
+
+func (l *requestLog) matchSubmission(ctx context.Context, spec *api.TaskSpec) submissionMatch {
+	id, digest := l.replaySubmission(ctx, spec)
+	if input, differs := stable.EarlierJSON(spec.Input); id == "" && differs {
+		earlier := *spec
+		earlier.Input = input
+		id, _ = l.replaySubmission(ctx, &earlier)
 	}
 	if id == "" {
 		return submissionMatch{key: digest}

@@ -1,8 +1,8 @@
 // Learns from the AI SDK which errors are those of its calls.
 //
 // A timeout of that SDK is the bare reason of its signal, and Node.js's fetch removes the frames from that error's stack.
-// Since version 7, the SDK reports each failed operation on a documented tracing channel. stacks.ts covers earlier
-// versions, if their fetch keeps the frames.
+// Since version 7, the SDK reports failed text and embedding calls on a documented tracing channel. stacks.ts covers its
+// other calls, but only if their fetch keeps the frames.
 
 import { subscribe } from "node:diagnostics_channel";
 
