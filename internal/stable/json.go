@@ -2,10 +2,12 @@ package stable
 
 import (
 	"bytes"
+	"encoding"
 	"encoding/json"
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
 	"errors"
+	"reflect"
 	"unicode/utf8"
 )
 
@@ -14,8 +16,8 @@ var (
 	escapedReplacement = []byte(`\ufffd`)
 )
 
-// JSON is like [json.Marshal], but writes each invalid byte of a value of type string as the escape \ufffd.
-// For map keys, named string types and marshalers, see [EarlierJSON].
+// JSON is like [json.Marshal], but writes each invalid byte of a string as the escape \ufffd. For map keys and the
+// output of a MarshalJSON method, see [EarlierJSON].
 func JSON(v any) ([]byte, error) {
 	plain, err := json.Marshal(v)
 	if err != nil || !bytes.Contains(plain, replacement) {
@@ -39,8 +41,24 @@ func EarlierJSON(encoded []byte) ([]byte, bool) {
 
 func unescape(b []byte) []byte { return bytes.ReplaceAll(b, escapedReplacement, replacement) }
 
-// writeInvalid encodes a string that is not valid UTF-8, and leaves the others to the default encoder.
-func writeInvalid(e *jsontext.Encoder, s string) error {
+// textOf returns the string that encodes the value at pointer, or "" if it has another encoding.
+func textOf(pointer any) string {
+	switch v := pointer.(type) {
+	case json.Marshaler:
+		return ""
+	case encoding.TextMarshaler:
+		text, _ := v.MarshalText() // the default encoder has accepted it
+		return string(text)
+	}
+	if v := reflect.Indirect(reflect.ValueOf(pointer)); v.Kind() == reflect.String {
+		return v.String()
+	}
+	return ""
+}
+
+// writeInvalid encodes text that is not valid UTF-8, and leaves all other values to the default encoder.
+func writeInvalid(e *jsontext.Encoder, pointer any) error {
+	s := textOf(pointer)
 	if utf8.ValidString(s) {
 		return errors.ErrUnsupported
 	}

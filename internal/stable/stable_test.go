@@ -27,6 +27,15 @@ func TestAppendf(t *testing.T) {
 	}
 }
 
+type (
+	label  string
+	asText struct{ text string }
+	asJSON string
+)
+
+func (a asText) MarshalText() ([]byte, error) { return []byte(a.text), nil }
+func (asJSON) MarshalJSON() ([]byte, error)   { return []byte("1"), nil }
+
 func TestJSON(t *testing.T) {
 	type tagged struct {
 		Text  string `json:"text"`
@@ -41,6 +50,8 @@ func TestJSON(t *testing.T) {
 		{"\xe2\x82<\uFFFD\\ufffd\xff", `"\ufffd\ufffd\u003c` + "\uFFFD" + `\\ufffd\ufffd"`},
 		{map[string]any{"b": []any{"\xc3", nil}, "a": 1}, `{"a":1,"b":["\ufffd",null]}`},
 		{&tagged{Text: "Gr\xf6"}, `{"text":"Gr\ufffd"}`},
+		{[]any{label("\xc3\uFFFD"), new(label("\xc3")), (*label)(nil)}, `["\ufffd` + "\uFFFD" + `","\ufffd",null]`},
+		{[]any{asText{"\xc3"}, &asText{"\uFFFD"}, (*asText)(nil), asJSON("\xc3")}, `["\ufffd","` + "\uFFFD" + `",null,1]`},
 	} {
 		if got, err := JSON(tc.value); err != nil || string(got) != tc.want {
 			t.Errorf("%+q: got %s, %v; want %s", tc.value, got, err, tc.want)

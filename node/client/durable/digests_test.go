@@ -1,9 +1,9 @@
 package durable
 
 import (
+	"encoding/json"
 	"testing"
 
-	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/api"
 )
 
@@ -28,8 +28,7 @@ func TestDigestsDoNotDependOnTheGoRelease(t *testing.T) {
 
 // With Go 1.26, the encoding of every type escaped the replacement of an invalid byte.
 func TestSubmissionRecordedWithGo126IsReplayed(t *testing.T) {
-	type label string
-	input, err := stable.JSON(label("Gr\xc3"))
+	input, err := json.Marshal("Gr\xc3") // as in a MarshalJSON method
 	if err != nil {
 		t.Fatal(err)
 	}

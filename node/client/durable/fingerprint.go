@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/quorate/quorate/internal/stable"
 	"github.com/quorate/quorate/node/internal/taskkey"
 )
 
@@ -145,7 +146,7 @@ func digestMarshaled(v reflect.Value) uint64 {
 	}
 	p := reflect.New(v.Type())
 	p.Elem().Set(v)
-	text, _ := json.Marshal(p.Interface())
+	text, _ := stable.JSON(p.Interface())
 	return digestText(text)
 }
 
