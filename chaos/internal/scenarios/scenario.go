@@ -125,8 +125,21 @@ func codeOf(err error) string {
 func (s *scenario) expect(subject string, got, want any) {
 	s.load.checks.Checked(s.script.name)
 	if text(got) != text(want) {
-		check(fmt.Errorf("%s: got %.400s, want %.400s", subject, text(got), text(want)))
+		check(fmt.Errorf("%s: %s", subject, mismatch(text(got), text(want))))
 	}
+}
+
+// mismatch shows two long texts from shortly before their first difference, because a failed seed may not repeat.
+func mismatch(got, want string) string {
+	const before = 200
+	same := 0
+	for same < min(len(got), len(want)) && got[same] == want[same] {
+		same++
+	}
+	if same > before {
+		got, want = "…"+got[same-before:], "…"+want[same-before:]
+	}
+	return fmt.Sprintf("got %.400s, want %.400s", got, want)
 }
 
 func text(value any) string {
