@@ -52,6 +52,11 @@ func TestJSON(t *testing.T) {
 		{&tagged{Text: "Gr\xf6"}, `{"text":"Gr\ufffd"}`},
 		{[]any{label("\xc3\uFFFD"), new(label("\xc3")), (*label)(nil)}, `["\ufffd` + "\uFFFD" + `","\ufffd",null]`},
 		{[]any{asText{"\xc3"}, &asText{"\uFFFD"}, (*asText)(nil), asJSON("\xc3")}, `["\ufffd","` + "\uFFFD" + `",null,1]`},
+		{map[string]int{"Gr\xf6": 1}, `{"Gr\ufffd":1}`},
+		{map[string]any{"\xf6": "\xc3", "\x80": nil, "é": 1, "\uFFFD": 2}, `{"\ufffd":null,"é":1,"` + "\uFFFD" + `":2,"\ufffd":"\ufffd"}`},
+		{[]any{&map[label]map[label]int{"<": {"\xc3": 1, "a": 2}, "\xc3": nil}}, `[{"\u003c":{"a":2,"\ufffd":1},"\ufffd":null}]`},
+		{map[asText]int{{"\xc3"}: 1, {"a"}: 2}, `{"a":2,"\ufffd":1}`},
+		{map[int]string{2: "\xc3", 10: "a"}, `{"10":"a","2":"\ufffd"}`},
 	} {
 		if got, err := JSON(tc.value); err != nil || string(got) != tc.want {
 			t.Errorf("%+q: got %s, %v; want %s", tc.value, got, err, tc.want)
