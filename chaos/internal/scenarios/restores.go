@@ -122,9 +122,11 @@ func (s *scenario) scheduleRestored() {
 		past := api.ScheduleRange{FleetID: s.fleet, Name: schedule.Name, Skipped: true, To: time.Now()}
 		listed := func() []time.Time { return must(s.admin.ScheduleTimes(s.ctx, past)).Times }
 		skipped := listed()
+		isListed := func(at time.Time) bool { return slices.ContainsFunc(skipped, at.Equal) }
+		s.expect("a listed time has fired", slices.ContainsFunc(s.firings(schedule.Name), isListed), false)
 		if !s.loss.afterWrongClock {
 			down := s.loss.at.Truncate(interval).Add(interval)
-			s.expect("a time at which the cluster was down is listed", slices.ContainsFunc(skipped, down.Equal), true)
+			s.expect("a time at which the cluster was down is listed", isListed(down), true)
 			s.expect("a time at which the cluster was down has fired", slices.ContainsFunc(s.firings(schedule.Name), down.Equal), false)
 		}
 		for range min(2, len(skipped)) {

@@ -127,7 +127,7 @@ func (p *plan) miss(s *schedule, through int64) {
 
 func (p *plan) record(e entry) {
 	*p.position(p.now) = e.At
-	p.add(e)
+	p.add(e, p.now)
 	p.news, p.changed = append(p.news[:len(p.news):len(p.news)], e), true
 }
 

@@ -175,3 +175,52 @@ func TestTimesOfALostHistoryDoNotFireAgain(t *testing.T) {
 	b.at.lostUntil = start + 200
 	b.expect(t, 250, 240)
 }
+
+// The clock is ahead, then corrected for a restore, and then ahead again.
+func TestSkipsOnBothSidesOfAHoleStayApart(t *testing.T) {
+	b := newBench(t, "* * * * *", api.OverlapAllow, api.MissedLast)
+	b.expect(t, 60, 60)
+	b.expect(t, 3600, 3600)
+	b.at.cluster = "restored"
+	b.at.lostUntil = start + 3670
+	b.expect(t, 190)
+	b.expect(t, 3680)
+	b.expect(t, 240, 240)
+	want := []int64{start + 120, start + 180, start + 3660}
+	if got := b.unreviewed(b.restoredSpans(), allTimes, 100); !slices.Equal(got, want) {
+		t.Errorf("the restore has skipped %v, want %v", got, want)
+	}
+}
+
+func TestNoFiredTimeIsReportedAsSkippedUnderAnyClock(t *testing.T) {
+	reported := 0
+	for seed := range uint64(60) {
+		rng := testseed.Rand(seed, 0)
+		b := newBench(t, "*/10 * * * *", api.OverlapAllow, []string{api.MissedLast, api.MissedAll, api.MissedNone}[seed%3])
+		now := int64(0)
+		for range 100 {
+			switch rng.IntN(8) {
+			case 0, 1:
+				now += rng.Int64N(day) - day/2
+			case 2:
+				b.schedule.Resumed = start + now
+			default:
+				now += 600
+			}
+			if rng.IntN(4) == 0 {
+				b.at.cluster += "+"
+				b.at.lostUntil = start + now + rng.Int64N(3600)
+			}
+			b.run(now)
+			for _, x := range b.restoredSpans() {
+				reported++
+				if i := slices.IndexFunc(b.fired, func(at int64) bool { return x.contains(start + at) }); i >= 0 {
+					t.Fatalf("seed %d: %d has fired, but a restore is said to have skipped %v", seed, start+b.fired[i], x)
+				}
+			}
+		}
+	}
+	if reported == 0 {
+		t.Error("no restore has skipped a time")
+	}
+}

@@ -88,8 +88,20 @@ func (p *progress) position(now int64) *int64 {
 	return &p.Through
 }
 
-// add records an outcome, merged with the previous entry if both created no task for the same reason.
-func (p *progress) add(e entry) {
+// continues reports whether e extends the newest entry: both created no task for the same reason, and the clock has not
+// left the hole between them. A merged entry would otherwise cover the rest of the hole, whose times may still fire.
+func (p *progress) continues(e entry, now int64) bool {
+	if len(p.Recent) == 0 || e.Outcome == api.FiringFired {
+		return false
+	}
+	last := p.Recent[0]
+	sameCause := last.Reason == e.Reason && last.TaskID == e.TaskID
+	leftHole := last.At <= p.HoleFrom && !p.inHole(now)
+	return sameCause && last.At < e.At && !leftHole
+}
+
+// add records an outcome, merged with the newest entry if it continues that entry.
+func (p *progress) add(e entry, now int64) {
 	switch e.Outcome {
 	case api.FiringFired:
 		p.Counts.Fired += e.Count
@@ -100,7 +112,7 @@ func (p *progress) add(e entry) {
 	}
 	p.Restored = p.restoredSpans() // before an entry leaves Recent
 	rest := p.Recent
-	if len(rest) > 0 && e.Outcome != api.FiringFired && rest[0].Reason == e.Reason && rest[0].TaskID == e.TaskID && rest[0].At < e.At {
+	if p.continues(e, now) {
 		e.First, e.Count, e.AtLeast = rest[0].first(), e.Count+rest[0].Count, e.AtLeast || rest[0].AtLeast
 		rest = rest[1:]
 	}
