@@ -14,8 +14,10 @@ release:
 	@ls -l dist
 
 # Type-checks every platform and the slim build, which takes seconds instead of minutes each.
+# It also tests the only package that differs with Go's earlier JSON encoder.
 check-platforms:
 	$(GO) test -count=1 ./chaos/checks/tidy -run '^TestPlatforms$$' -args -platforms '$(PLATFORMS) windows/amd64 linux/arm/quorate_slim'
+	GOEXPERIMENT=nojsonv2 $(GO) test ./internal/stable
 
 # Debian packages for both architectures, and dist/image, the build context for
 # package/Containerfile. Needs dpkg-deb. An untagged commit gets a date-based version.

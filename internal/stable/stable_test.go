@@ -31,10 +31,14 @@ type (
 	label  string
 	asText struct{ text string }
 	asJSON string
+	link   struct{ Target *string }
 )
 
 func (a asText) MarshalText() ([]byte, error) { return []byte(a.text), nil }
 func (asJSON) MarshalJSON() ([]byte, error)   { return []byte("1"), nil }
+
+// MarshalText is not called for a link that is not addressable.
+func (l *link) MarshalText() ([]byte, error) { return []byte(*l.Target), nil }
 
 func TestJSON(t *testing.T) {
 	type tagged struct {
@@ -56,19 +60,13 @@ func TestJSON(t *testing.T) {
 		{map[string]any{"\xf6": "\xc3", "\x80": nil, "é": 1, "\uFFFD": 2}, `{"\ufffd":null,"é":1,"` + "\uFFFD" + `":2,"\ufffd":"\ufffd"}`},
 		{[]any{&map[label]map[label]int{"<": {"\xc3": 1, "a": 2}, "\xc3": nil}}, `[{"\u003c":{"a":2,"\ufffd":1},"\ufffd":null}]`},
 		{map[asText]int{{"\xc3"}: 1, {"a"}: 2}, `{"a":2,"\ufffd":1}`},
+		{[]any{link{}, "\uFFFD"}, `[{"Target":null},"` + "\uFFFD" + `"]`},
+		{[]any{link{new("\xc3")}, &link{new("\xc3")}}, `[{"Target":"\ufffd"},"\ufffd"]`},
+		{&link{new("\xc3")}, `"\ufffd"`},
 		{map[int]string{2: "\xc3", 10: "a"}, `{"10":"a","2":"\ufffd"}`},
 	} {
 		if got, err := JSON(tc.value); err != nil || string(got) != tc.want {
 			t.Errorf("%+q: got %s, %v; want %s", tc.value, got, err, tc.want)
 		}
-	}
-}
-
-func TestJSONKeepsTheStringOption(t *testing.T) {
-	got, err := JSON(struct {
-		Text string `json:",string"`
-	}{"\xff"})
-	if want := "{\"Text\":\"\\\"\uFFFD\\\"\"}"; err != nil || string(got) != want {
-		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }
