@@ -20,7 +20,8 @@ func marshal(v any) ([]byte, error) {
 	if err != nil || !bytes.Contains(plain, replacement) {
 		return plain, err
 	}
-	escaped, err := jsonv2.Marshal(v, json.DefaultOptionsV1(), jsonv2.WithMarshalers(jsonv2.MarshalToFunc(writeInvalid)))
+	// The encoder dereferences its argument, so &v lets writeInvalid see that v is a pointer.
+	escaped, err := jsonv2.Marshal(&v, json.DefaultOptionsV1(), jsonv2.WithMarshalers(jsonv2.MarshalToFunc(writeInvalid)))
 	if err != nil || !bytes.Equal(unescape(escaped), unescape(plain)) { // writeInvalid does not know the tag option ",string"
 		return plain, nil
 	}
