@@ -8,7 +8,7 @@ var (
 )
 
 // JSON is like [encoding/json.Marshal], but writes each invalid byte of a string as the escape \ufffd. It cannot do that
-// for all output of a program's own marshalers; see [EarlierJSON].
+// for every type, such as one with its own MarshalJSON method; see [EarlierJSON].
 func JSON(v any) ([]byte, error) { return marshal(v) }
 
 // EarlierJSON returns what Go 1.26 wrote instead of encoded, if each U+FFFD in it replaces an invalid byte. It reports

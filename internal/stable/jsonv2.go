@@ -20,12 +20,23 @@ func marshal(v any) ([]byte, error) {
 	if err != nil || !bytes.Contains(plain, replacement) {
 		return plain, err
 	}
+	if escaped := marshalEscaped(v); bytes.Equal(unescape(escaped), unescape(plain)) { // writeInvalid does not know the tag option ",string"
+		return escaped, nil
+	}
+	return plain, nil
+}
+
+// marshalEscaped encodes v again, with escapes for its invalid bytes. It returns nil if that fails.
+func marshalEscaped(v any) []byte {
+	// The encoder panics if it must pass writeInvalid an unexported embedded struct. A MarshalText method can panic too,
+	// on a map key for which json.Marshal does not call it.
+	defer func() { _ = recover() }()
 	// The encoder dereferences its argument, so &v lets writeInvalid see that v is a pointer.
 	escaped, err := jsonv2.Marshal(&v, json.DefaultOptionsV1(), jsonv2.WithMarshalers(jsonv2.MarshalToFunc(writeInvalid)))
-	if err != nil || !bytes.Equal(unescape(escaped), unescape(plain)) { // writeInvalid does not know the tag option ",string"
-		return plain, nil
+	if err != nil {
+		return nil
 	}
-	return escaped, nil
+	return escaped
 }
 
 func unescape(b []byte) []byte { return bytes.ReplaceAll(b, escapedReplacement, replacement) }
@@ -61,7 +72,7 @@ func writeInvalid(e *jsontext.Encoder, pointer any) error {
 }
 
 func marshalText(v encoding.TextMarshaler) string {
-	text, _ := v.MarshalText() // the default encoder has accepted it
+	text, _ := v.MarshalText() // marshal discards a result that differs from json.Marshal's
 	return string(text)
 }
 

@@ -32,6 +32,7 @@ type (
 	asText struct{ text string }
 	asJSON string
 	link   struct{ Target *string }
+	prefix string
 )
 
 func (a asText) MarshalText() ([]byte, error) { return []byte(a.text), nil }
@@ -40,10 +41,16 @@ func (asJSON) MarshalJSON() ([]byte, error)   { return []byte("1"), nil }
 // MarshalText is not called for a link that is not addressable.
 func (l *link) MarshalText() ([]byte, error) { return []byte(*l.Target), nil }
 
+// MarshalText is not called for a map key.
+func (p prefix) MarshalText() ([]byte, error) { return []byte(p[:3]), nil }
+
 func TestJSON(t *testing.T) {
 	type tagged struct {
 		Text  string `json:"text"`
 		Empty string `json:"empty,omitempty"`
+	}
+	type embedding struct {
+		tagged `json:"inner"`
 	}
 	for _, tc := range []struct {
 		value any
@@ -63,6 +70,8 @@ func TestJSON(t *testing.T) {
 		{[]any{link{}, "\uFFFD"}, `[{"Target":null},"` + "\uFFFD" + `"]`},
 		{[]any{link{new("\xc3")}, &link{new("\xc3")}}, `[{"Target":"\ufffd"},"\ufffd"]`},
 		{&link{new("\xc3")}, `"\ufffd"`},
+		{embedding{tagged{Text: "\uFFFD"}}, `{"inner":{"text":"` + "\uFFFD" + `"}}`},
+		{map[prefix]string{"": "\uFFFD"}, `{"":"` + "\uFFFD" + `"}`},
 		{map[int]string{2: "\xc3", 10: "a"}, `{"10":"a","2":"\ufffd"}`},
 	} {
 		if got, err := JSON(tc.value); err != nil || string(got) != tc.want {
