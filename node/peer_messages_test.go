@@ -61,6 +61,8 @@ var methodNames = map[route.Method]string{
 
 	route.MethodCallbackConflict: "callback_conflict",
 
+	route.MethodStepDown: "step_down",
+
 	route.MethodEarlierRetry: "earlier_retry",
 	route.MethodQueueAhead:   "queue_ahead",
 

@@ -5,7 +5,10 @@ package clustertest_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -13,6 +16,7 @@ import (
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/admin/members"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -100,5 +104,41 @@ func TestRemovalWaitsForProxiedCallAndCanBeCancelled(t *testing.T) {
 		leaving.Stop()
 		leaving.Restart()
 		c.Eventually("the node to serve again", leaving.Ready)
+	})
+}
+
+// A node that is down loses its control replica first, so it does not learn that its task replicas must move.
+func TestRemovalFinishesIfTheNodeReturnsAndLeadsAShard(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{Shards: 3, Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		leaving := c.AddNode()
+		c.AwaitPlacement()
+		administrator := c.Leader(0)
+		id := leaving.Router().ID.RaftID
+		led := slices.Sorted(maps.Keys(leaving.Router().LedHere())) // its placement makes it keep these leaderships
+		if len(led) == 0 || administrator == leaving {
+			t.Fatalf("the new node leads the shards %v, want only task shards", led)
+		}
+		leaving.Host.Unplug()
+		c.Eventually("the node is down", func() error {
+			if administrator.Router().Peers.Up(id) {
+				return errors.New("it is connected")
+			}
+			return nil
+		})
+		c.ExpectCode("", nodetest.Err(administrator.RemoveNode(t.Context(), leaving.ID, "ann")))
+		c.Eventually("the node has lost its control replica", func() error {
+			if status, _ := administrator.Router().Store.ShardStatus(0); slices.Contains(status.Learners, id) {
+				return errors.New("it is a learner")
+			}
+			return nil
+		})
+		leaving.Host.Plug()
+		c.TransferLeader(led[0], leaving)
+		c.Eventually("the node has stopped", func() error {
+			if err := leaving.ExitIfFailed(); !errors.Is(err, members.ErrRetired) {
+				return fmt.Errorf("its error is %v", err)
+			}
+			return nil
+		})
 	})
 }

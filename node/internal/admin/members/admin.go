@@ -239,7 +239,8 @@ func (n *Members) step(shard uint32, p *control.Placement, v *shardView) bool {
 	for _, id := range slices.Concat(silent, v.Voters) { // removing a working voter first could cost the quorum
 		switch {
 		case slices.Contains(p.Voters, id):
-		case id == v.Leader: // the leader's balanceLoop must transfer leadership first
+		case id == v.Leader: // it must transfer leadership first
+			n.askToStepDown(shard, id, p.Voters)
 			return true
 		case len(v.Voters) <= factor && !n.isDown(id) && n.expectsNewMember():
 			return true // the placement will soon name a replacement

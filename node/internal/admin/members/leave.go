@@ -20,7 +20,8 @@ import (
 //  3. It loses its control replica, without which it cannot serve.
 //  4. The removal commits.
 //
-// A node that is down, does not respond or runs an older release skips the drain.
+// A node that is down, does not respond or runs an older release skips the drain. One that is down also loses its control
+// replica at once. If it returns and wins an election, it does not know the new placement, and must be asked to step down.
 
 // leaveTimeout is how long requests to drain may fail before the removal continues.
 const leaveTimeout = 3 * time.Second
@@ -80,4 +81,29 @@ func (n *Members) leaveHere(context.Context, struct{}) (drained bool, _ error) {
 		return false, problem.NotThereYet.Errorf("this node does not know of its removal")
 	}
 	return n.DrainClients(), nil
+}
+
+type stepDownRequest struct {
+	Shard uint32   `json:"shard"`
+	To    []uint64 `json:"to"` // the voters of the placement
+}
+
+// askToStepDown asks a shard's leader to transfer its leadership, unless its own balanceLoop can read the placement.
+func (n *Members) askToStepDown(shard uint32, leader uint64, to []uint64) {
+	status, _ := n.Store.ShardStatus(spec.ControlShard)
+	if slices.Contains(status.Voters, leader) || slices.Contains(status.Learners, leader) {
+		return
+	}
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, stepTimeout)
+	defer cancel()
+	if _, err := onNode(ctx, n, leader, route.MethodStepDown, stepDownRequest{shard, to}, n.stepDownHere); err != nil {
+		n.Cfg.Logger.Debug("cannot ask a leader to step down", "layer", "L5", "shard", shard, "node", n.NodeName(leader), "error", err)
+	}
+}
+
+func (n *Members) stepDownHere(_ context.Context, q stepDownRequest) (struct{}, error) {
+	if status, ok := n.Store.ShardStatus(q.Shard); ok && status.Leader == n.ID.RaftID {
+		n.transferLead(&status, q.To)
+	}
+	return struct{}{}, nil
 }

@@ -368,6 +368,7 @@ func (n *Members) registerRPCs() {
 	route.Handle(n.Router, route.MethodCreate, n.createHere)
 	route.Handle(n.Router, route.MethodDrop, n.DropHere)
 	route.Handle(n.Router, route.MethodLeave, n.leaveHere)
+	route.Handle(n.Router, route.MethodStepDown, n.stepDownHere)
 	route.Handle(n.Router, route.MethodRetired, n.retiredHere)
 	route.Handle(n.Router, route.MethodFence, n.fenceHere)
 	route.Handle(n.Router, route.MethodSaveShards, n.saveShardsHere)

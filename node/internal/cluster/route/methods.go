@@ -168,7 +168,8 @@ const (
 
 	MethodLinkKeyHolder Method = 55 // the copy that has a link's key; needs ledger format 8
 
-	MethodLeave Method = 69 // drains the clients of a node that is being removed
+	MethodLeave    Method = 69 // drains the clients of a node that is being removed
+	MethodStepDown Method = 70 // transfers a shard's leadership away from such a node
 
 	MethodCatchUp Method = 200 // waits until a node has applied the control shard's acknowledged writes
 )

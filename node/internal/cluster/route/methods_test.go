@@ -74,6 +74,7 @@ var (
 		MethodRetryPlan:  134,
 		MethodShardTime:  177,
 		MethodLeave:      69,
+		MethodStepDown:   70,
 		MethodDelegate:   50,
 		MethodLinkLeases: 51,
 		MethodLinkStates: 52,
