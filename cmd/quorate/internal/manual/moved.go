@@ -80,6 +80,7 @@ var movedSections = map[string]string{
 	"tool-waits":                                     "mcp-clients/wait-for-a-tool",
 	"tool-waits/avoid-these-mistakes":                "mcp-clients/avoid-these-mistakes",
 	"tool-waits/wait-for-a-tool":                     "mcp-clients/wait-for-a-tool",
+	"upgrade-format-9/upgrading-to-format-9":         "upgrade-format-9",
 	"webhooks/webhooks":                              "webhooks",
 	"windows":                                        "platforms/windows",
 	"windows/features-that-windows-lacks":            "platforms/windows",
