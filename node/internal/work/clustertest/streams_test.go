@@ -157,6 +157,33 @@ func TestResetWhenAStepRunsAgain(t *testing.T) {
 	})
 }
 
+// A replica that has not applied a retry still has the text of the deleted steps, and offers it to the others.
+func TestLaggingReplicaRevivesNoText(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{DiskFaults: true}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		h := hold(c)
+		h.save("draft", "first")
+		h.send("title", "half")
+		h.step(api.StepRequest{Name: "title", Error: "no"})
+		c.Advance(time.Second)
+		leader := c.Leader(1)
+		lagging := c.Running(leader, c.Nodes[0])[0] // the holder's requests go to the first node
+		lagging.StallLog(2 * time.Second)
+		c.ExpectCode("", nodetest.Err(c.Admin.Cancel(t.Context(), h.id, "enough")))
+		if status, body := c.Post("/v1/tasks/"+h.id+"/retry", `{"from_step":"draft"}`); status != http.StatusOK {
+			t.Fatal(body)
+		}
+		h.nextAttempt()
+		r := h.follow(h.only(leader), "")
+		c.Advance(100 * time.Millisecond)
+		if !lagging.LogStalled() {
+			t.Fatal("the replica has caught up before the read")
+		}
+		h.send("draft", "redo")
+		r.expect("text draft redo")
+	})
+}
+
 // A reader that never reads delays neither the holder nor another reader of a text of the largest size.
 func TestLongStreamAndStalledReader(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {

@@ -42,6 +42,9 @@ type piece struct {
 	Offset int    `json:"offset"`          // atEnd appends
 	Text   []byte `json:"text,omitempty"`
 	Nonce  uint64 `json:"nonce,omitempty"` // of a request without an offset, which a node may forward twice
+
+	// History is 1 + the task's rewinds when the piece was written. Releases before 0.6.0 omit it.
+	History uint64 `json:"history,omitempty"`
 }
 
 const atEnd = -1
@@ -56,6 +59,7 @@ type text struct {
 	bytes    []byte
 	sum      uint32
 	nonce    uint64 // of the last piece
+	history  uint64 // the highest of its pieces
 	finished bool
 	checked  uint64 // 1 + the task's newest step when finished was determined
 
@@ -67,8 +71,12 @@ type text struct {
 // from returns the part of t that follows an offset.
 func (t *text) from(offset int) piece {
 	offset = min(offset, len(t.bytes))
-	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce}
+	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce, History: t.history}
 }
+
+// predates reports whether t was written before the task's latest rewind. A retry deletes such text on each node, but a
+// replica that lags can send it again.
+func (t *text) predates(rewinds uint64) bool { return t.history != 0 && t.history <= rewinds }
 
 // Reasons for rejecting a piece.
 var (
@@ -131,6 +139,7 @@ func (b *buffers) add(id ledger.TaskID, p *piece, limited bool) (next int, _ err
 		b.resize(t, append(t.bytes, p.Text[known:]...))
 		t.sum, t.nonce = extend(t.sum, p.Text[known:]), p.Nonce
 	}
+	t.history = max(t.history, p.History)
 	t.written = b.now()
 	b.mu.ages.MoveToFront(t.age)
 	for b.mu.bytes > b.limit {

@@ -81,7 +81,7 @@ func (b *batch) advance(v *view) {
 	}
 	for i := range v.texts {
 		// A text waits for the steps that preceded it, which this replica may not have applied yet.
-		if t := &v.texts[i]; !t.finished && t.after <= v.seq {
+		if t := &v.texts[i]; !t.finished && t.after <= v.seq && !t.predates(v.rewinds) {
 			b.text(t, false)
 		}
 	}
