@@ -184,6 +184,21 @@ func TestLaggingReplicaRevivesNoText(t *testing.T) {
 	})
 }
 
+func TestReaderResumesAfterAContinuation(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		h := hold(c)
+		r := h.follow(c.Admin, "")
+		h.send("reply", "one")
+		r.expect("text reply one")
+		r.stop()
+		c.Advance(time.Second)
+		h.send("reply", " two")
+		h.save("reply", "one two")
+		c.ExpectCode("", nodetest.Err(c.Admin.Continue(t.Context(), h.id, api.ContinueRequest{AgentID: "a", Epoch: h.lease.Epoch, Input: []byte("1")})))
+		h.follow(c.Admin, r.last.ID).expect("text reply  two")
+	})
+}
+
 // A reader that never reads delays neither the holder nor another reader of a text of the largest size.
 func TestLongStreamAndStalledReader(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {

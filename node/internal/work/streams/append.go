@@ -68,7 +68,7 @@ func (s *Service) appendHere(ctx context.Context, q appendRequest) (api.LogKept,
 		s.gather(ctx, q.ID)
 	}
 	p.After = uint64(page.Seq)
-	p.History = uint64(page.Rewinds) + 1
+	p.History = historyOf(&page)
 	next, err := s.buffers.add(q.ID, p, true)
 	if err != nil {
 		return api.LogKept{}, rejection(err, p)

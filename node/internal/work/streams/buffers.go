@@ -43,7 +43,7 @@ type piece struct {
 	Text   []byte `json:"text,omitempty"`
 	Nonce  uint64 `json:"nonce,omitempty"` // of a request without an offset, which a node may forward twice
 
-	// History is 1 + the task's rewinds when the piece was written. Releases before 0.6.0 omit it.
+	// History is the task's historyOf when the piece was written. Releases before 0.6.0 omit it.
 	History uint64 `json:"history,omitempty"`
 }
 
@@ -74,9 +74,9 @@ func (t *text) from(offset int) piece {
 	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce, History: t.history}
 }
 
-// predates reports whether t was written before the task's latest rewind. A retry deletes such text on each node, but a
-// replica that lags can send it again.
-func (t *text) predates(rewinds uint64) bool { return t.history != 0 && t.history <= rewinds }
+// predates reports whether t was written before a retry deleted steps of its task. A node deletes such text when it
+// applies the retry, but a replica that lags can send it again.
+func (t *text) predates(history uint64) bool { return t.history != 0 && t.history < history }
 
 // Reasons for rejecting a piece.
 var (
