@@ -19,10 +19,12 @@ const (
 	MinCompressedBytes = 320
 	// MaxResponseBytes limits a response after decompression. A request has the body limit of its route.
 	MaxResponseBytes = 64 << 20
+	// compressionLevel is the lowest that shrinks Base64. The faster levels store a block without repetitions as it is.
+	compressionLevel = 7
 )
 
 var writers = sync.Pool{New: func() any {
-	w, _ := gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	w, _ := gzip.NewWriterLevel(nil, compressionLevel) // the level is valid
 	return w
 }}
 
