@@ -111,6 +111,12 @@ func TestRemovalWaitsForProxiedCallAndCanBeCancelled(t *testing.T) {
 func TestRemovalFinishesIfTheNodeReturnsAndLeadsAShard(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{Shards: 3, Latency: 5 * time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
 		leaving := c.AddNode()
+		c.Eventually("the new node leads a shard", func() error {
+			if len(leaving.Router().LedHere()) == 0 {
+				return errors.New("it leads none")
+			}
+			return nil
+		})
 		c.AwaitPlacement()
 		administrator := c.Leader(0)
 		id := leaving.Router().ID.RaftID
