@@ -199,6 +199,30 @@ func TestReaderResumesAfterAContinuation(t *testing.T) {
 	})
 }
 
+// A retry deletes no step from before a continuation, so that step's text stays valid.
+func TestReaderResumesAfterAContinuationAndARetry(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		h := hold(c)
+		r := h.follow(c.Admin, "")
+		h.send("reply", "one")
+		r.expect("text reply one")
+		r.stop()
+		c.Advance(time.Second)
+		h.send("reply", " two")
+		h.save("reply", "one two")
+		c.ExpectCode("", nodetest.Err(c.Admin.Continue(t.Context(), h.id, api.ContinueRequest{AgentID: "a", Epoch: h.lease.Epoch, Input: []byte("1")})))
+		h.nextAttempt()
+		h.save("plan", "first")
+		h.step(api.StepRequest{Name: "angle", Question: &api.Question{Text: "Which?"}})
+		c.ExpectCode("", nodetest.Err(c.Admin.Suspend(t.Context(), h.id, api.SuspendRequest{AgentID: "a", Epoch: h.lease.Epoch, Names: []string{"angle"}, Need: 1})))
+		if status, body := c.Post("/v1/tasks/"+h.id+"/retry", `{"from_step":"plan"}`); status != http.StatusOK {
+			t.Fatal(body)
+		}
+		c.Advance(time.Second)
+		h.follow(c.Admin, r.last.ID).expect("text reply  two")
+	})
+}
+
 // A reader that never reads delays neither the holder nor another reader of a text of the largest size.
 func TestLongStreamAndStalledReader(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {

@@ -69,6 +69,7 @@ func (s *Service) appendHere(ctx context.Context, q appendRequest) (api.LogKept,
 	}
 	p.After = uint64(page.Seq)
 	p.History = historyOf(&page)
+	p.Continuations = page.Continuations
 	next, err := s.buffers.add(q.ID, p, true)
 	if err != nil {
 		return api.LogKept{}, rejection(err, p)

@@ -43,8 +43,9 @@ type piece struct {
 	Text   []byte `json:"text,omitempty"`
 	Nonce  uint64 `json:"nonce,omitempty"` // of a request without an offset, which a node may forward twice
 
-	// History is the task's historyOf when the piece was written. Releases before 0.6.0 omit it.
-	History uint64 `json:"history,omitempty"`
+	// The task's historyOf and its continuations when the piece was written. Releases before 0.6.0 omit them.
+	History       uint64 `json:"history,omitempty"`
+	Continuations uint32 `json:"continuations,omitempty"`
 }
 
 const atEnd = -1
@@ -59,9 +60,12 @@ type text struct {
 	bytes    []byte
 	sum      uint32
 	nonce    uint64 // of the last piece
-	history  uint64 // the highest of its pieces
 	finished bool
 	checked  uint64 // 1 + the task's newest step when finished was determined
+
+	// The highest values of its pieces.
+	history       uint64
+	continuations uint32
 
 	task    ledger.TaskID
 	written time.Time
@@ -71,12 +75,16 @@ type text struct {
 // from returns the part of t that follows an offset.
 func (t *text) from(offset int) piece {
 	offset = min(offset, len(t.bytes))
-	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce, History: t.history}
+	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce,
+		History: t.history, Continuations: t.continuations}
 }
 
 // predates reports whether t was written before a retry deleted steps of its task. A node deletes such text when it
-// applies the retry, but a replica that lags can send it again.
-func (t *text) predates(history uint64) bool { return t.history != 0 && t.history < history }
+// applies the retry, but a replica that lags can send it again. Text from before a continuation stays valid, because
+// no retry repeats its step.
+func (t *text) predates(v *view) bool {
+	return t.history != 0 && t.history < v.history && t.continuations == v.continuations
+}
 
 // Reasons for rejecting a piece.
 var (
@@ -140,6 +148,7 @@ func (b *buffers) add(id ledger.TaskID, p *piece, limited bool) (next int, _ err
 		t.sum, t.nonce = extend(t.sum, p.Text[known:]), p.Nonce
 	}
 	t.history = max(t.history, p.History)
+	t.continuations = max(t.continuations, p.Continuations)
 	t.written = b.now()
 	b.mu.ages.MoveToFront(t.age)
 	for b.mu.bytes > b.limit {

@@ -27,11 +27,13 @@ type view struct {
 	more    bool       // steps is incomplete
 	seq     uint64     // the newest step
 	rewinds uint64
-	history uint64 // see historyOf
 	texts   []text
 	end     *api.StreamEnd // nil unless the task has finished
 	endedAt uint64
 	values  json.RawMessage // the published values; nil unless the reader has a progress ticket
+
+	history       uint64 // see historyOf
+	continuations uint32
 }
 
 // batch computes the events that follow a cursor.
@@ -82,7 +84,7 @@ func (b *batch) advance(v *view) {
 	}
 	for i := range v.texts {
 		// A text waits for the steps that preceded it, which this replica may not have applied yet.
-		if t := &v.texts[i]; !t.finished && t.after <= v.seq && !t.predates(v.history) {
+		if t := &v.texts[i]; !t.finished && t.after <= v.seq && !t.predates(v) {
 			b.text(t, false)
 		}
 	}

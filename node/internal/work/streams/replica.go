@@ -27,8 +27,7 @@ func (s *Service) steps(q task.StepQuery) (page task.StepPage, err error) {
 	return page, nil
 }
 
-// historyOf returns a number that starts at 1, and grows whenever a retry deletes finished steps of the task. A
-// continuation deletes them too, but their text stays valid.
+// historyOf returns a number that starts at 1, and grows whenever a retry deletes finished steps of the task.
 func historyOf(page *task.StepPage) uint64 { return 1 + uint64(page.Rewinds-page.Continuations) }
 
 // settled returns a task's texts. A text is marked as finished if its step finished no later than the change seq.
@@ -94,7 +93,8 @@ func (s *Service) read(id ledger.TaskID, c cursor, p progress, current bool) (r 
 
 // view completes a page of steps with the task's texts and its end.
 func (s *Service) view(id ledger.TaskID, page *task.StepPage, current bool) (v view, err error) {
-	v = view{more: page.Next < page.Seq, seq: uint64(page.Seq), rewinds: uint64(page.Rewinds), history: historyOf(page)}
+	v = view{more: page.Next < page.Seq, seq: uint64(page.Seq), rewinds: uint64(page.Rewinds), history: historyOf(page),
+		continuations: page.Continuations}
 	for i := range page.Steps {
 		if err := page.Steps[i].Load(); err != nil {
 			return v, err
