@@ -223,6 +223,23 @@ func TestReaderResumesAfterAContinuationAndARetry(t *testing.T) {
 	})
 }
 
+// The handler has abandoned the stream inside a step that the retry keeps, so nothing writes its text again.
+func TestRetryOfAWaitingTaskKeepsUnsavedText(t *testing.T) {
+	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {
+		h := hold(c)
+		h.send("abandoned", "half")
+		h.step(api.StepRequest{Name: "draft", Value: []byte("1")})
+		h.step(api.StepRequest{Name: "plan", Value: []byte("2")})
+		h.step(api.StepRequest{Name: "angle", Question: &api.Question{Text: "Which?"}})
+		c.ExpectCode("", nodetest.Err(c.Admin.Suspend(t.Context(), h.id, api.SuspendRequest{AgentID: "a", Epoch: h.lease.Epoch, Names: []string{"angle"}, Need: 1})))
+		if status, body := c.Post("/v1/tasks/"+h.id+"/retry", `{"from_step":"plan"}`); status != http.StatusOK {
+			t.Fatal(body)
+		}
+		c.Advance(time.Second)
+		h.follow(c.Admin, "").expect("step draft", "text abandoned half")
+	})
+}
+
 // A reader that never reads delays neither the holder nor another reader of a text of the largest size.
 func TestLongStreamAndStalledReader(t *testing.T) {
 	nodetest.Run(t, nodetest.Options{}, func(t *testing.T, c *nodetest.Cluster) {

@@ -67,9 +67,9 @@ func (s *Service) appendHere(ctx context.Context, q appendRequest) (api.LogKept,
 	if p.Offset == atEnd || p.Offset > len(t.bytes) { // the previous leader may have reached only another replica
 		s.gather(ctx, q.ID)
 	}
+	status, _ := s.Store.ShardStatus(q.ID.Shard())
+	p.Index = status.Commit
 	p.After = uint64(page.Seq)
-	p.History = historyOf(&page)
-	p.Continuations = page.Continuations
 	next, err := s.buffers.add(q.ID, p, true)
 	if err != nil {
 		return api.LogKept{}, rejection(err, p)

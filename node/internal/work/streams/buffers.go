@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"container/list"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -42,10 +43,7 @@ type piece struct {
 	Offset int    `json:"offset"`          // atEnd appends
 	Text   []byte `json:"text,omitempty"`
 	Nonce  uint64 `json:"nonce,omitempty"` // of a request without an offset, which a node may forward twice
-
-	// The task's historyOf and its continuations when the piece was written. Releases before 0.6.0 omit them.
-	History       uint64 `json:"history,omitempty"`
-	Continuations uint32 `json:"continuations,omitempty"`
+	Index  uint64 `json:"index,omitempty"` // the leader's commit index when it got the piece; 0 before release 0.6.0
 }
 
 const atEnd = -1
@@ -60,12 +58,9 @@ type text struct {
 	bytes    []byte
 	sum      uint32
 	nonce    uint64 // of the last piece
+	index    uint64 // the highest of its pieces
 	finished bool
 	checked  uint64 // 1 + the task's newest step when finished was determined
-
-	// The highest values of its pieces.
-	history       uint64
-	continuations uint32
 
 	task    ledger.TaskID
 	written time.Time
@@ -75,15 +70,13 @@ type text struct {
 // from returns the part of t that follows an offset.
 func (t *text) from(offset int) piece {
 	offset = min(offset, len(t.bytes))
-	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce,
-		History: t.history, Continuations: t.continuations}
+	return piece{Step: t.step, Of: t.run, After: t.after, Offset: offset, Text: t.bytes[offset:], Nonce: t.nonce, Index: t.index}
 }
 
-// predates reports whether t was written before a retry deleted steps of its task. A node deletes such text when it
-// applies the retry, but a replica that lags can send it again. Text from before a continuation stays valid, because
-// no retry repeats its step.
-func (t *text) predates(v *view) bool {
-	return t.history != 0 && t.history < v.history && t.continuations == v.continuations
+// tombstone records that a retry has deleted a task's texts. A replica that has not applied the retry still offers them.
+type tombstone struct {
+	index uint64 // of the retry's log entry
+	at    time.Time
 }
 
 // Reasons for rejecting a piece.
@@ -103,6 +96,8 @@ type buffers struct {
 		of    map[ledger.TaskID][]*text // in the order in which the runs began
 		ages  list.List                 // of *text, most recently written first
 		bytes int
+
+		retried map[ledger.TaskID]tombstone
 	}
 }
 
@@ -112,14 +107,18 @@ func newBuffers(budget int64, now func() time.Time) *buffers {
 		b.limit = int(max(min(bufferBytes, budget/bufferShare), minBufferBytes))
 	}
 	b.mu.of = map[ledger.TaskID][]*text{}
+	b.mu.retried = map[ledger.TaskID]tombstone{}
 	return b
 }
 
 // add stores a piece and returns the length of its text. A piece that would leave a gap adds nothing. If the piece's
-// offset is atEnd, add sets it. If limited is true, add enforces [api.MaxOpenStreams].
-func (b *buffers) add(id ledger.TaskID, p *piece, limited bool) (next int, _ error) {
+// offset is atEnd, add sets it. It enforces [api.MaxOpenStreams] on a holder's piece, and a tombstone on a replica's.
+func (b *buffers) add(id ledger.TaskID, p *piece, fromHolder bool) (next int, _ error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if !fromHolder && p.Index != 0 && p.Index < b.mu.retried[id].index {
+		return 0, errSuperseded
+	}
 	old := b.find(id, p.Step)
 	t := old
 	if old != nil && p.Of.compare(old.run) < 0 {
@@ -138,7 +137,7 @@ func (b *buffers) add(id ledger.TaskID, p *piece, limited bool) (next int, _ err
 		return 0, errTooLong
 	case known > 0 && !bytes.Equal(t.bytes[p.Offset:][:known], p.Text[:known]):
 		return 0, errDiffers
-	case t != old && limited && b.open(t) >= api.MaxOpenStreams:
+	case t != old && fromHolder && b.open(t) >= api.MaxOpenStreams:
 		return 0, errTooMany
 	case t != old:
 		b.replace(old, t)
@@ -147,8 +146,7 @@ func (b *buffers) add(id ledger.TaskID, p *piece, limited bool) (next int, _ err
 		b.resize(t, append(t.bytes, p.Text[known:]...))
 		t.sum, t.nonce = extend(t.sum, p.Text[known:]), p.Nonce
 	}
-	t.history = max(t.history, p.History)
-	t.continuations = max(t.continuations, p.Continuations)
+	t.index = max(t.index, p.Index)
 	t.written = b.now()
 	b.mu.ages.MoveToFront(t.age)
 	for b.mu.bytes > b.limit {
@@ -248,10 +246,22 @@ func (b *buffers) forget(id ledger.TaskID) {
 	}
 }
 
-// expire deletes the texts that were not written for bufferAge.
+// forgetRetried deletes the texts of a task that the log entry at index has retried, and rejects later copies of them.
+// A task without text gets no tombstone, so that a bulk retry takes no memory.
+func (b *buffers) forgetRetried(id ledger.TaskID, index uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for len(b.mu.of[id]) > 0 {
+		b.remove(b.mu.of[id][0])
+		b.mu.retried[id] = tombstone{index, b.now()}
+	}
+}
+
+// expire deletes the texts and tombstones that were not written for bufferAge.
 func (b *buffers) expire() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	maps.DeleteFunc(b.mu.retried, func(_ ledger.TaskID, t tombstone) bool { return b.now().Sub(t.at) >= bufferAge })
 	for e := b.mu.ages.Back(); e != nil && b.now().Sub(e.Value.(*text).written) >= bufferAge; e = b.mu.ages.Back() {
 		b.remove(e.Value.(*text))
 	}

@@ -31,9 +31,6 @@ type view struct {
 	end     *api.StreamEnd // nil unless the task has finished
 	endedAt uint64
 	values  json.RawMessage // the published values; nil unless the reader has a progress ticket
-
-	history       uint64 // see historyOf
-	continuations uint32
 }
 
 // batch computes the events that follow a cursor.
@@ -84,7 +81,7 @@ func (b *batch) advance(v *view) {
 	}
 	for i := range v.texts {
 		// A text waits for the steps that preceded it, which this replica may not have applied yet.
-		if t := &v.texts[i]; !t.finished && t.after <= v.seq && !t.predates(v) {
+		if t := &v.texts[i]; !t.finished && t.after <= v.seq {
 			b.text(t, false)
 		}
 	}

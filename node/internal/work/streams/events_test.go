@@ -186,6 +186,31 @@ func TestBuffersAreBounded(t *testing.T) {
 	}
 }
 
+func TestRetryRejectsOnlyEarlierText(t *testing.T) {
+	now := time.Now()
+	b := newBuffers(0, func() time.Time { return now })
+	add := func(index uint64) error {
+		_, err := b.add(testTask, &piece{Step: fmt.Sprint(index), Text: []byte("x"), Index: index}, false)
+		return err
+	}
+	if b.forgetRetried(testTask, 5); len(b.mu.retried) != 0 {
+		t.Error("a task without text has a tombstone")
+	}
+	if err := add(6); err != nil {
+		t.Fatal(err)
+	}
+	b.forgetRetried(testTask, 10)
+	for index, want := range map[uint64]error{0: nil, 9: errSuperseded, 10: nil} {
+		if err := add(index); !errors.Is(err, want) {
+			t.Errorf("index %d: %v, want %v", index, err, want)
+		}
+	}
+	now = now.Add(bufferAge)
+	if b.expire(); len(b.mu.retried) != 0 {
+		t.Error("the tombstone remains")
+	}
+}
+
 func TestForwardedTwice(t *testing.T) {
 	b := newBuffers(0, time.Now)
 	for i, nonce := range []uint64{7, 7, 8} {

@@ -27,9 +27,6 @@ func (s *Service) steps(q task.StepQuery) (page task.StepPage, err error) {
 	return page, nil
 }
 
-// historyOf returns a number that starts at 1, and grows whenever a retry deletes finished steps of the task.
-func historyOf(page *task.StepPage) uint64 { return 1 + uint64(page.Rewinds-page.Continuations) }
-
 // settled returns a task's texts. A text is marked as finished if its step finished no later than the change seq.
 func (s *Service) settled(id ledger.TaskID, seq uint32) ([]text, error) {
 	texts := s.buffers.texts(id)
@@ -93,8 +90,7 @@ func (s *Service) read(id ledger.TaskID, c cursor, p progress, current bool) (r 
 
 // view completes a page of steps with the task's texts and its end.
 func (s *Service) view(id ledger.TaskID, page *task.StepPage, current bool) (v view, err error) {
-	v = view{more: page.Next < page.Seq, seq: uint64(page.Seq), rewinds: uint64(page.Rewinds), history: historyOf(page),
-		continuations: page.Continuations}
+	v = view{more: page.Next < page.Seq, seq: uint64(page.Seq), rewinds: uint64(page.Rewinds)}
 	for i := range page.Steps {
 		if err := page.Steps[i].Load(); err != nil {
 			return v, err

@@ -52,7 +52,7 @@ func (s *Service) Forget(id ledger.TaskID) { s.buffers.forget(id) }
 func (s *Service) TasksChanged(_ uint32, events []task.Event) {
 	for i := range events {
 		if e := &events[i]; e.From.Terminal() && !e.State.Terminal() { // a retry may have deleted the texts' steps
-			s.buffers.forget(e.ID)
+			s.buffers.forgetRetried(e.ID, e.Index)
 		}
 	}
 }
