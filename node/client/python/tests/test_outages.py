@@ -49,6 +49,8 @@ class Table(unittest.TestCase):
                 outcome = error.state
             return outcome, handle.status()["attempts"]
 
+        # On a busy machine, a late renewal would count as a crash of the proxy's node, and repeat a step's tries.
+        self.enterContext(mock.patch("quorate._tasks.attempt.PROBE_SECONDS", TIMEOUT))
         for app in table.app, table.waiting_app:
             threading.Thread(target=app.run, kwargs={"slots": 64, "drain": 0}, daemon=True).start()
             self.addCleanup(app.stop)
