@@ -204,6 +204,38 @@ func TestEffectBelowAChildIsUndoneOnce(t *testing.T) {
 	})
 }
 
+// The rollback descends to a cancelled child before it has claimed the shared effect below it. If the effect stayed
+// completed after its undo, every later call of its key would wait forever.
+func TestSharedEffectBelowACancelledChildIsRolledBack(t *testing.T) {
+	for _, depth := range []int{1, 3} {
+		for _, kept := range []bool{false, true} {
+			t.Run(fmt.Sprintf("depth %d, kept %t", depth, kept), func(t *testing.T) {
+				eachSharingWorld(t, func(w sharingWorld) {
+					w.adoptFormat9()
+					other, order := w.workflow(), w.workflow()
+					effect := w.perform(other, "charge")
+					w.declareUndo(order, "pay")
+					caller := order
+					for range depth {
+						caller = w.start(caller, "pay")
+					}
+					w.join(caller, "charge", effect)
+					if kept {
+						w.complete(other)
+						w.cancel(order)
+						w.runUndos()
+						w.want("pay", 0, map[shard.TaskID]shard.State{order: shard.StateRolledBack, effect: shard.StateCompleted})
+						return
+					}
+					w.cancel(other)
+					w.cancel(order)
+					w.want("pay", 1, map[shard.TaskID]shard.State{order: shard.StateRolledBack, effect: shard.StateRolledBack})
+				})
+			})
+		}
+	}
+}
+
 func TestSharedChildWorkflowIsUndoneByItsLastCaller(t *testing.T) {
 	eachSharingWorld(t, func(w sharingWorld) {
 		a, b := w.workflow(), w.workflow()

@@ -13,7 +13,7 @@ type UndoChild struct {
 	Parent, Child shard.TaskID
 	Whole         bool   // an undo task of the parent has undone the child, with all effects below it
 	Done          bool   // this is the response
-	Round         uint32 // the child's [Recovery].Rollbacks when it completed
+	Round         uint32 // the child's [Recovery].Rollbacks when it completed; see also descendAgain
 }
 
 func (t *Tasks) sendUndoChild(c *UndoChild) {
@@ -32,6 +32,35 @@ func (t *Tasks) undoChild(c *UndoChild) shard.Outcome {
 	if c.Done {
 		return t.childUndone(c)
 	}
+	if c.Whole && t.journal.Rules >= shard.Format9 {
+		t.descendAgain(c)
+	}
+	return t.serveUndoRequest(c)
+}
+
+// descendAgain passes a request on to the children of a task that its sender has already undone. A rollback descends to a
+// failed child before its claims, and so leaves the shared effects below that child alone. After the undo task it descends
+// again, and those that it has won must become rolled_back, or their next call would wait forever.
+//
+// Round counts the hops, because calls with keys can form a cycle.
+func (t *Tasks) descendAgain(c *UndoChild) {
+	_, e := t.find(c.Child)
+	if e == nil || !e.wasUndone() || !e.recovery().Undone || e.recovery().sharing.undoer != c.Parent || c.Round >= maxProbeHops {
+		return
+	}
+	var children []shard.TaskID
+	t.stepRows.each(e, func(s *Step) {
+		if s.Kind == StepChild && s.Undone && s.childRound != givenUpRound && !s.didNotHappen() {
+			children = append(children, s.Child)
+		}
+	})
+	for _, child := range children {
+		t.sendUndoChild(&UndoChild{Parent: c.Child, Child: child, Whole: true, Round: c.Round + 1})
+	}
+}
+
+// serveUndoRequest responds to a request, or starts the rollback for which the response waits.
+func (t *Tasks) serveUndoRequest(c *UndoChild) shard.Outcome {
 	i, e := t.find(c.Child)
 	if e == nil && c.Whole {
 		t.undoTombstone(c)
@@ -82,7 +111,7 @@ func (t *Tasks) answerUndoRequests(e *entry) {
 	r := wire.NewReader([]byte(u.requests))
 	u.requests = ""
 	for len(r.Rest()) > 0 {
-		t.undoChild(mustRead(DecodeCommand(r.Bytes())).(*UndoChild))
+		t.serveUndoRequest(mustRead(DecodeCommand(r.Bytes())).(*UndoChild))
 	}
 }
 
