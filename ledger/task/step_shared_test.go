@@ -236,6 +236,22 @@ func TestSharedEffectBelowACancelledChildIsRolledBack(t *testing.T) {
 	}
 }
 
+func TestSharedEffectAtTheDepthLimitIsRolledBack(t *testing.T) {
+	w := sharingWorld{newOutageWorld(t, 1), map[string]int{}}
+	w.adoptFormat9()
+	other, order := w.workflow(), w.workflow()
+	effect := w.perform(other, "charge")
+	w.declareUndo(order, "pay")
+	caller := order
+	for range maxProbeHops {
+		caller = w.start(caller, "pay")
+	}
+	w.join(caller, "charge", effect)
+	w.cancel(other)
+	w.cancel(order)
+	w.want("pay", 1, map[shard.TaskID]shard.State{order: shard.StateRolledBack, effect: shard.StateRolledBack})
+}
+
 func TestSharedChildWorkflowIsUndoneByItsLastCaller(t *testing.T) {
 	eachSharingWorld(t, func(w sharingWorld) {
 		a, b := w.workflow(), w.workflow()
