@@ -28,6 +28,7 @@ var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node
 	"lost responses": func(s *simulation, leader, _ *nodetest.Node) { s.loseResponses(leader, 0) },
 	"slow follower":  (*simulation).restartSlowFollower,
 	"isolation":      (*simulation).isolateLeader,
+	"busy log":       (*simulation).disturbBusyLog,
 	"bare quorum":    (*simulation).loseBareQuorum,
 	"restore":        (*simulation).restoreLater,
 }
