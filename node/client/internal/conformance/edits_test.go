@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -189,6 +190,7 @@ func editAndRun(w flow, e *editor) (completed bool) {
 	}
 	completed = task.State == "completed"
 	if completed {
+		w.inheritValues(e.code, want)
 		w.completes(encode(want))
 	} else {
 		w.Log(task.LastError)
@@ -200,6 +202,34 @@ func editAndRun(w flow, e *editor) (completed bool) {
 		}
 	}
 	return completed
+}
+
+// inheritValues corrects want for a repeated step that has no saved value, and takes the position of a step that an edit has
+// removed. That looks like a deploy that has changed the arguments, so the call gets the saved value.
+func (w flow) inheritValues(code []op, want []any) {
+	saved := map[string]string{} // values by step name
+	for _, s := range w.allSteps() {
+		if name, _, _ := strings.Cut(s.Name, "~"); name == "repeated" {
+			var value string
+			must(w.T, json.Unmarshal(s.Value, &value))
+			saved[s.Name] = value
+		}
+	}
+	var unmatched []int
+	for i, o := range code {
+		if o.Name != "repeated" {
+			continue
+		}
+		before := len(saved)
+		maps.DeleteFunc(saved, func(_, value string) bool { return value == o.Item })
+		if len(saved) == before {
+			unmatched = append(unmatched, i)
+		}
+	}
+	removed := slices.Sorted(maps.Keys(saved))
+	for n := range min(len(unmatched), len(removed)) {
+		want[unmatched[n]] = saved[removed[n]]
+	}
 }
 
 func encode(v any) string {
