@@ -172,6 +172,7 @@ func (s *simulation) stallLogs(n *nodetest.Node, d time.Duration) {
 func (s *simulation) loseResponses(*nodetest.Node, time.Duration) {
 	s.stallAllLogs(time.Second)
 	s.after(750*time.Millisecond, func() {
+		s.model.ifSpending((*chaos.Spending).CuttingConnections)
 		for _, n := range s.c.Running() {
 			n.Host.CloseConns()
 		}
