@@ -102,7 +102,7 @@ func compareCost(task string, row api.Cost, b bill, lossy bool) []finding {
 	if lossy {
 		return findings
 	}
-	complete := int(row.Calls) >= b.calls-b.mayBeFree && exact >= b.tokens-(b.calls-exactCalls)*callTokens
+	complete := int(row.Calls) >= b.calls && exact >= b.tokens-(b.calls-exactCalls)*callTokens
 	covered := tokensOf(row.Money) >= b.tokens-b.unmetered
 	return append(findings, finding{ruleCost, complete && covered, false, "too little is recorded: " + detail})
 }

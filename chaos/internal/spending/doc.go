@@ -18,7 +18,7 @@
 // # Rules
 //
 //   - cost: A task's costs have every call that the provider billed, and no call that was not sent. A call costs what
-//     the provider billed, or is marked as an estimate. Only a call that meets [Load.CuttingConnections] may be missing.
+//     the provider billed, or is marked as an estimate.
 //   - spent: A budget's spending is the sum of its calls' costs. No share stays unaccounted, or reserved without calls.
 //   - overdraft: The bill exceeds the limit by at most one call per node, and the calls whose usage did not arrive.
 //   - customer: Each call is charged to its root's customer, and the customers' costs add up to the total.

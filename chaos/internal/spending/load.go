@@ -128,17 +128,6 @@ func (l *Load) MayHaveLostCalls() {
 	}
 }
 
-// CuttingConnections records that the nodes are about to lose their connections to the provider. The proxy charges nothing
-// for a call whose connection is cut early and before a response, although this provider bills it.
-func (l *Load) CuttingConnections() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, c := range l.calls {
-		mayBeOpen := c.returned.IsZero() || time.Since(c.returned) < promptTime // a node learns late that its caller has left
-		c.cut = c.cut || mayBeOpen
-	}
-}
-
 // MayLoseCalls records that a node may lose its journal at any time until the next restore, as when it is removed or
 // finds its files damaged.
 func (l *Load) MayLoseCalls() {

@@ -37,10 +37,8 @@ type call struct {
 	served    int // times that the provider got it
 	arrived   time.Time
 	left      time.Time
-	returned  time.Time // when the caller's request has ended
-	cut       bool      // see Load.CuttingConnections
-	delivered bool      // the caller has read the provider's whole response
-	refused   bool      // a budget has rejected it
+	delivered bool // the caller has read the provider's whole response
+	refused   bool // a budget has rejected it
 }
 
 func (c *call) billed() bool { return c.served > 0 && c.behaviour != unavailable }
@@ -84,7 +82,6 @@ func (l *Load) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type bill struct {
 	admissible int // calls that no budget has refused
 	calls      int // billed
-	mayBeFree  int // billed calls whose connection was cut before their response
 	tokens     int
 	withUsage  int // billed calls whose response has the usage
 	unmetered  int // tokens of the billed calls whose usage has not reached their caller
@@ -101,9 +98,6 @@ func billOf(calls []*call) (b bill) {
 		}
 		b.calls += c.served
 		b.tokens += c.served * c.tokens
-		if c.cut && !c.delivered {
-			b.mayBeFree++
-		}
 		if c.behaviour != omitsUsage {
 			b.withUsage++
 		}

@@ -210,7 +210,6 @@ func (h *holder) callOnce(node wire.Client, b behaviour) response {
 	err := node.Do(r.ctx, http.MethodPost, "/v1/proxy/"+r.budget.Name+"/v1/chat/completions", body, nil)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.returned = time.Now()
 	c.delivered = err == nil
 	c.refused = caller.CodeOf(err) == "budget_spent"
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/quorate/quorate/chaos"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/internal/nodetest/memnet"
 )
 
 // recoveryTime is how long after a fault the cluster may still be catching up.
@@ -18,6 +19,7 @@ const recoveryTime = 2 * time.Second
 type model struct {
 	jobs     *chaos.Jobs
 	spending *chaos.Spending
+	provider *memnet.Host // of the spending workload's model
 }
 
 // startModel starts the workloads. To save time, only some seeds run the jobs, and only secure clusters spend money.
@@ -33,12 +35,18 @@ func (s *simulation) startModel(seed uint64, withJobs bool) {
 	}
 	// Workloads with one seed would make the same choices.
 	s.model.jobs = chaos.StartJobs(s.t.Context(), chaos.JobsConfig{Seed: seed + 1<<32, URLs: urls, Transport: transport, Connect: connect, Idle: !withJobs, Report: report})
-	s.model.spending = chaos.StartSpending(s.t.Context(), chaos.SpendingConfig{Seed: seed + 2<<32, URLs: urls, Transport: transport, Serve: s.serveOrigin, HasKey: s.c.Key() != nil, Report: report})
+	s.model.spending = chaos.StartSpending(s.t.Context(), chaos.SpendingConfig{Seed: seed + 2<<32, URLs: urls, Transport: transport, Serve: s.serveProvider, HasKey: s.c.Key() != nil, Report: report})
 }
 
 // serveOrigin starts a server that the proxy may call, and returns its URL.
 func (s *simulation) serveOrigin(origin http.Handler) string {
 	url, _ := s.c.Mock(origin)
+	return url
+}
+
+func (s *simulation) serveProvider(provider http.Handler) string {
+	url, host := s.c.Mock(provider)
+	s.model.provider = host.Host
 	return url
 }
 

@@ -168,13 +168,13 @@ func (s *simulation) stallLogs(n *nodetest.Node, d time.Duration) {
 }
 
 // loseResponses resets the connections of all nodes while their logs are stalled. The commands in flight then commit
-// without a response, so their senders repeat them.
+// without a response, so their senders repeat them. It spares the connections to the model provider, which bills every
+// call: the proxy charges nothing if such a connection is cut early and before a response.
 func (s *simulation) loseResponses(*nodetest.Node, time.Duration) {
 	s.stallAllLogs(time.Second)
 	s.after(750*time.Millisecond, func() {
-		s.model.ifSpending((*chaos.Spending).CuttingConnections)
 		for _, n := range s.c.Running() {
-			n.Host.CloseConns()
+			n.Host.CloseConns(s.model.provider)
 		}
 	})
 }

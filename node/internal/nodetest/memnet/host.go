@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -47,8 +48,8 @@ func (h *Host) Plug() {
 	})
 }
 
-// CloseConns closes the host's connections. New ones can be opened at once.
-func (h *Host) CloseConns() { h.net.change(h.closeConns) }
+// CloseConns closes the host's connections, except those with the given hosts. New ones can be opened at once.
+func (h *Host) CloseConns(except ...*Host) { h.net.change(func() { h.closeConns(except...) }) }
 
 // Crash closes all sockets, as the kernel does when a process is killed. The
 // host cannot dial until Boot.
@@ -57,9 +58,11 @@ func (h *Host) Crash() { h.net.change(h.crash) }
 // Boot lets a crashed host dial again.
 func (h *Host) Boot() { h.net.change(func() { h.crashed = false }) }
 
-func (h *Host) closeConns() {
+func (h *Host) closeConns(except ...*Host) {
 	for c := range h.conns {
-		c.close()
+		if !slices.Contains(except, c.peer.host) {
+			c.close()
+		}
 	}
 }
 
