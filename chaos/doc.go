@@ -128,7 +128,7 @@
 //   - promise, revoked, incomplete: A lease ends before its promised end, or a valid payment does not complete; see
 //     package promise.
 //   - restarted: A task starts again within its lease, although it owns a reservation or its shard has kept its
-//     leader.
+//     leader. A worker that has stopped the attempt shortly before the lease's end may return the task.
 //   - reserved, leader: Two agents hold one exclusive reservation, or lead one fleet.
 //   - epoch, stale: An epoch repeats or decreases, or a stale one is accepted.
 //   - crash: A node or an "agent run" process exits by itself. It is restarted, and the run continues.

@@ -48,6 +48,8 @@ func TestPlantedViolations(t *testing.T) {
 		"verified without result": {func(_ *Log, t *Task) { t.Result, t.Verified = "", true }, nil},
 		"gate bypassed":           {func(_ *Log, t *Task) { t.Result, t.Gated = `{"key":"draft"}`, true }, []string{RuleGate}},
 		"restarted":               {start(3, 10), []string{RuleRestarted}},
+		"restarted late":          {start(3, 55), []string{RuleRestarted}},
+		"returned in an outage":   {func(l *Log, t *Task) { start(3, 55)(l, t); t.Starts[0].GaveUp = true }, nil},
 		"restarted after lease":   {start(3, 60), nil},
 		"older lease, late":       {start(1, 10), nil},
 		"restarted by one leader": {steady(3), []string{RuleRestarted}},

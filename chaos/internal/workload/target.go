@@ -18,6 +18,8 @@ const (
 	lateResponse = 17 * time.Second
 	noResponse   = time.Hour
 	longWork     = 7 * time.Second
+	// unusedLease is the end of an unrenewed lease that a worker may leave unused: a tenth as a margin, and a fifth to stop.
+	unusedLease = longLease/10 + longLease/5
 )
 
 // attempt is one call of a worker's handler.
@@ -154,7 +156,10 @@ func (w *Workload) workLong(ctx context.Context, a attempt) {
 		w.awaitSilenceEnd(ctx)
 	}
 	Sleep(ctx, longWork)
-	w.log.Task(a.Key, func(t *oracle.Task) { hold.Until = t.LeasedUntil })
+	w.log.Task(a.Key, func(t *oracle.Task) {
+		hold.Until = t.LeasedUntil
+		t.Starts[0].GaveUp = ctx.Err() != nil && time.Until(t.LeasedUntil) <= unusedLease
+	})
 	w.log.Held(hold)
 }
 
