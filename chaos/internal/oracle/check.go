@@ -157,7 +157,8 @@ func (t *Task) checkStarts(bad reporter) {
 			reserved := !first.Reserved.IsZero() && !next.At.Before(first.Reserved)
 			sameLeader := t.Steady && first.Epoch>>task.EpochTermShift == next.Epoch>>task.EpochTermShift
 			// A start with a lower epoch is not a restart: it is an older lease that the network delivered late.
-			if (reserved || sameLeader) && !first.GaveUp && next.Epoch >= first.Epoch && next.At.Before(t.LeasedUntil) {
+			returned := !first.GaveUp.IsZero() && !next.At.Before(first.GaveUp)
+			if (reserved || sameLeader) && !returned && next.Epoch >= first.Epoch && next.At.Before(t.LeasedUntil) {
 				bad(RuleRestarted, "was started again by %s %v after %s started it, with at least %v of the lease left",
 					next.Agent, next.At.Sub(first.At).Round(time.Millisecond), first.Agent, t.LeasedUntil.Sub(next.At).Round(time.Second))
 				return

@@ -25,6 +25,12 @@ func TestPlantedViolations(t *testing.T) {
 			start(epoch, 10)(l, t)
 		}
 	}
+	gaveUp := func(second int64) func(*Log, *Task) {
+		return func(l *Log, t *Task) {
+			t.Starts[0].GaveUp = at(second)
+			start(3, 55)(l, t)
+		}
+	}
 	slot := func(key string) func(*Log, *Task) {
 		return func(l *Log, _ *Task) {
 			l.Slots = []Hold{{"k", false, "t1", at(0), at(9)}, {key, false, "t2", at(5), at(6)}}
@@ -49,7 +55,8 @@ func TestPlantedViolations(t *testing.T) {
 		"gate bypassed":           {func(_ *Log, t *Task) { t.Result, t.Gated = `{"key":"draft"}`, true }, []string{RuleGate}},
 		"restarted":               {start(3, 10), []string{RuleRestarted}},
 		"restarted late":          {start(3, 55), []string{RuleRestarted}},
-		"returned in an outage":   {func(l *Log, t *Task) { start(3, 55)(l, t); t.Starts[0].GaveUp = true }, nil},
+		"returned in an outage":   {gaveUp(50), nil},
+		"stopped after a restart": {gaveUp(56), []string{RuleRestarted}},
 		"restarted after lease":   {start(3, 60), nil},
 		"older lease, late":       {start(1, 10), nil},
 		"restarted by one leader": {steady(3), []string{RuleRestarted}},

@@ -43,9 +43,9 @@ type Start struct {
 	// Reserved is when the attempt was granted a reservation. From then on, the task's lease must survive
 	// the loss of a leader.
 	Reserved time.Time `json:"reserved,omitzero"`
-	// GaveUp is true if the worker stopped the attempt so late that its lease may have been about to expire. A worker
-	// does that after a long outage, and then returns the task.
-	GaveUp bool `json:"gave_up,omitempty"`
+	// GaveUp is when the worker stopped the attempt, if its lease may have been about to expire. A worker does that
+	// after a long outage, and then returns the task.
+	GaveUp time.Time `json:"gave_up,omitzero"`
 }
 
 // Hold is an interval in which an agent was entitled to act as the only holder

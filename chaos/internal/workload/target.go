@@ -20,6 +20,8 @@ const (
 	longWork     = 7 * time.Second
 	// unusedLease is the end of an unrenewed lease that a worker may leave unused: a tenth as a margin, and a fifth to stop.
 	unusedLease = longLease/10 + longLease/5
+	// stopDelay is how late the workload may notice that a worker has stopped a command, whose process it polls.
+	stopDelay = 250 * time.Millisecond
 )
 
 // attempt is one call of a worker's handler.
@@ -158,7 +160,9 @@ func (w *Workload) workLong(ctx context.Context, a attempt) {
 	Sleep(ctx, longWork)
 	w.log.Task(a.Key, func(t *oracle.Task) {
 		hold.Until = t.LeasedUntil
-		t.Starts[0].GaveUp = ctx.Err() != nil && time.Until(t.LeasedUntil) <= unusedLease
+		if ctx.Err() != nil && time.Until(t.LeasedUntil) <= unusedLease {
+			t.Starts[0].GaveUp = time.Now().Add(-stopDelay)
+		}
 	})
 	w.log.Held(hold)
 }
