@@ -61,7 +61,8 @@ var methodNames = map[route.Method]string{
 
 	route.MethodCallbackConflict: "callback_conflict",
 
-	route.MethodStepDown: "step_down",
+	route.MethodStepDown:  "step_down",
+	route.MethodConnected: "connected",
 
 	route.MethodEarlierRetry: "earlier_retry",
 	route.MethodQueueAhead:   "queue_ahead",

@@ -144,6 +144,7 @@ func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *
 		return
 	}
 	ended := n.NowMillis()
+	lasted := n.Cfg.Now().Sub(s.opened)
 	n.Background(func() {
 		t := time.NewTimer(dispatch.SessionGrace)
 		defer t.Stop()
@@ -159,6 +160,6 @@ func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *
 		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
 			return
 		}
-		n.directory.ReportLost(id, ended, silent, drained)
+		n.directory.ReportLost(id, ended, lasted, silent, drained)
 	})
 }

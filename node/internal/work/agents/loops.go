@@ -50,7 +50,7 @@ func (n *Agents) timerLoop() {
 // also detects unresponsive agents.
 func (n *Agents) agentLoop() {
 	n.Every(n.directory.LivenessTick(), func() {
-		n.directory.FlushSeen(n.Sessions, n.Holds.Leased(n.NowMillis()))
+		n.directory.FlushSeen(n.Holds.Leased(n.NowMillis()))
 		n.eligibility.ExpireRequirements()
 		if id, _ := n.Leaders.Of(spec.ControlShard); id == n.ID.RaftID {
 			n.directory.MarkUnresponsive()

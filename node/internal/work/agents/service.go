@@ -50,6 +50,7 @@ func New(r *route.Router, d *directory.Directory, e *eligibility.Service, decide
 	n.Tenants = &ops.Tenants{Home: n.fleets.Home, FleetOfTask: t.FleetOf, Serves: e.Serves, HeldByPool: n.heldByPool}
 	n.Dispatcher = dispatch.New(r, dispatch.Config{Directory: d, Eligibility: e, Rules: decide, Tasks: t, Scores: scores,
 		Holds: n.Holds, Sessions: n.Sessions, Weights: weights, AttachPitfalls: attachPitfalls})
+	d.SetSessions(n.Sessions)
 	n.boot = bootBarrier{r, make(chan struct{})}
 	n.Turns.clock = r.Cfg.Now
 	n.witnesses.wake = make(chan struct{}, 1)

@@ -49,13 +49,13 @@ func (n *Directory) checkReporter(ctx context.Context, agent string) error {
 }
 
 // splitByKeepalives returns the agents whose session counts as a contact, and reports for the others.
-func (n *Directory) splitByKeepalives(sessions Sessions, agents []string) (seen []string, open []livenessReport) {
+func (n *Directory) splitByKeepalives(agents []string) (seen []string, open []livenessReport) {
 	if n.FormatOf(spec.ControlShard) < ledger.Format6 { // a node of an older release rejects keepalives
 		return agents, nil
 	}
 	seen = agents[:0]
 	for _, agent := range agents {
-		if sessions.SendsKeepalives(agent) {
+		if n.sessions.SendsKeepalives(agent) {
 			open = append(open, livenessReport{Agent: agent, Node: n.ID.NodeID, Open: true})
 		} else {
 			seen = append(seen, agent)

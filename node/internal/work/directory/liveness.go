@@ -3,7 +3,6 @@ package directory
 import (
 	"time"
 
-	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/spec"
@@ -48,7 +47,7 @@ type Sessions interface {
 
 // FlushSeen sends the periodic liveness reports. holders lists the local agents that hold a valid lease. Only
 // one goroutine may call it.
-func (n *Directory) FlushSeen(sessions Sessions, holders []string) {
+func (n *Directory) FlushSeen(holders []string) {
 	r := n.Tracker
 	turns := max(int(n.Cfg.AgentInterval/3/n.LivenessTick()), 1)
 	sparing := n.Cfg.Timing.Distant()
@@ -58,10 +57,10 @@ func (n *Directory) FlushSeen(sessions Sessions, holders []string) {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); r.missed.Swap(false) || leader != r.reportedTo {
 		turns, r.reportedTo = 1, leader
 	}
-	seen, open := n.splitByKeepalives(sessions, sessions.Due(turns, sparing))
+	seen, open := n.splitByKeepalives(n.sessions.Due(turns, sparing))
 	r.seenAll(seen)
 	list := append(n.freshReports(), open...)
-	list = append(list, n.silentHolders(list, sessions, holders)...)
+	list = append(list, n.silentHolders(list, holders)...)
 	if len(list) > 0 {
 		n.Background(func() { n.sendLiveness(list) })
 	}
@@ -94,18 +93,4 @@ func (n *Directory) ControlLed() {
 		}
 	})
 	n.Tracker.restart(ids)
-}
-
-// ReportLost tells the control leader that an agent's connection closed at the time ended, by this node's clock.
-// silent is true if it timed out; the agent then keeps its leases until they expire.
-// drained is true if the agent announced its stop in the session; a polling worker does so in a keepalive instead.
-func (n *Directory) ReportLost(id string, ended int64, silent, drained bool) {
-	if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
-		return // a leader of an older release would end the agent's leases
-	}
-	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Silent: silent, Stopped: drained}
-	_, err := route.OnLeader(n.Ctx, n.Router, spec.ControlShard, route.MethodAgentGone, gone, n.goneHere)
-	if err != nil {
-		n.Cfg.Logger.Warn("failed to report lost agent; its leases will expire normally", "layer", "L3", "agent", id, "error", err)
-	}
 }

@@ -24,6 +24,8 @@ type Directory struct {
 	weights     lease.RankWeights
 	overview    overview
 	watchers    []func(agent string)
+	sessions    Sessions
+	disconnects disconnectQueue
 }
 
 // New returns a Directory that ranks listed agents with the given weights. claimID records the fleet, if any,
@@ -33,12 +35,14 @@ func New(r *route.Router, formats *upgrade.Negotiator, store *resource.Store, fl
 	n := &Directory{Router: r, Tracker: newTracker(r.NowMillis), formats: formats, fleets: fleets, scores: scores, claimID: claimID,
 		versionKeys: resource.NewKind[versionKey](store, "version-key"), weights: weights}
 	n.Tracker.ahead, n.Tracker.tallies = r.Cfg.Clock.Ahead.Load, scores.Tallies
+	n.disconnects.wake = make(chan struct{}, 1)
 	route.Handle(r, route.MethodEvidence, n.evidenceHere)
 	route.Handle(r, route.MethodAgents, n.agentsHere)
 	route.Handle(r, route.MethodAgentPage, n.agentPageHere)
 	route.Handle(r, route.MethodTrustDays, n.historyHere)
 	route.Handle(r, route.MethodLiveness, n.seenHere)
 	route.Handle(r, route.MethodAgentGone, n.goneHere)
+	route.Handle(r, route.MethodConnected, n.connectedHere)
 	route.OnJSONNotice(r, route.NotifyLoad, func(_ uint64, s livenessReport) {
 		if s.Load != nil {
 			n.Tracker.recordLoad(s.Agent, *s.Load)
@@ -48,8 +52,14 @@ func New(r *route.Router, formats *upgrade.Negotiator, store *resource.Store, fl
 	return n
 }
 
-// Run starts the loop that reports new connections.
-func (n *Directory) Run() { n.Loop(n.connectLoop) }
+// Run starts the loops that report new connections and handle closed ones.
+func (n *Directory) Run() {
+	n.Loop(n.connectLoop)
+	n.Loop(n.disconnectLoop)
+}
+
+// SetSessions names the sessions of this node. Call it before the node starts.
+func (n *Directory) SetSessions(sessions Sessions) { n.sessions = sessions }
 
 // Watch calls fn after an agent has registered through this node, before the agent gets a response. Call Watch
 // before the node starts.

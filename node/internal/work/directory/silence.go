@@ -32,13 +32,13 @@ const MissedHeartbeats = "silent for three heartbeats"
 
 // silentHolders returns liveness reports for the local agents that hold a lease but have neither a session nor
 // a report in the given list.
-func (n *Directory) silentHolders(heard []livenessReport, sessions Sessions, holders []string) (list []livenessReport) {
+func (n *Directory) silentHolders(heard []livenessReport, holders []string) (list []livenessReport) {
 	known := make(map[string]struct{}, len(heard))
 	for i := range heard {
 		known[heard[i].Agent] = struct{}{}
 	}
 	for _, agent := range holders {
-		if _, ok := known[agent]; !ok && !sessions.Connected(agent) {
+		if _, ok := known[agent]; !ok && !n.sessions.Connected(agent) {
 			list = append(list, livenessReport{Agent: agent, Node: n.ID.NodeID, Holds: true})
 		}
 	}
@@ -86,9 +86,9 @@ func (r *Tracker) silent(a *control.Agent, interval int64) string {
 		limit = missedBeats * v.every
 	}
 	switch {
-	case v.open-v.lastMillis >= keepaliveTimeout.Milliseconds():
+	case v.open.millis-v.lastMillis >= keepaliveTimeout.Milliseconds():
 		return missedKeepalives
-	case max(v.lastMillis, v.open) > now-limit:
+	case max(v.lastMillis, v.open.millis) > now-limit:
 		return ""
 	case v.beats || told || v.every > 0:
 		return MissedHeartbeats

@@ -41,7 +41,7 @@ type agentView struct {
 	lastMillis    int64 // start of the current silence; a new leader restarts it
 	contactMillis int64 // the last contact; 0: none since this node became the leader
 	holds         int64 // when a node last reported that the agent holds a lease
-	open          int64 // when a node last reported a session that needs keepalives
+	open          openSessions
 	backoffReason string
 	heartbeatPolicy
 	load      float64
@@ -68,15 +68,6 @@ type livenessReport struct {
 
 	Draining  *bool                  `json:"draining,omitempty"`  // only in broadcasts (draining.go)
 	Abandoned *api.AbandonedHandlers `json:"abandoned,omitempty"` // only in broadcasts (abandoned.go)
-}
-
-type goneRequest struct {
-	Agent   string `json:"agent"`
-	Age     int64  `json:"age_ms"` // how long ago the connection ended
-	Node    string `json:"node,omitempty"`
-	At      int64  `json:"at_ms,omitempty"`   // by Node's clock; 0: unset
-	Silent  bool   `json:"silent,omitempty"`  // the connection timed out, or a proxy closed it
-	Stopped bool   `json:"stopped,omitempty"` // the agent had announced that it was stopping
 }
 
 func newTracker(now func() int64) *Tracker {
@@ -155,7 +146,7 @@ func (r *Tracker) merge(list []livenessReport) (news []livenessReport) {
 	defer r.mu.Unlock()
 	for _, s := range list {
 		if s.Open {
-			r.viewOf(s.Agent).open = now
+			r.viewOf(s.Agent).open.add(s.Node, now)
 			continue
 		}
 		if s.Holds {
@@ -279,41 +270,4 @@ func (n *Directory) seenHere(ctx context.Context, list []livenessReport) (struct
 		}
 	}
 	return struct{}{}, nil
-}
-
-// livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are
-// timestamped shortly before they are sent.
-const livenessSlackMs = 20
-
-// ended records a disconnect and reports whether the agent is lost, that is, has not been seen since the
-// disconnect. Two reports from the same node are ordered by that node's clock, because network delay can
-// exceed livenessSlackMs.
-func (r *Tracker) ended(q *goneRequest) (lost bool) {
-	last := r.last(q.Agent)
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	v := r.mu.view[q.Agent]
-	if v == nil || v.node != q.Node || v.at == 0 || q.At == 0 {
-		return last <= r.now()-q.Age+livenessSlackMs
-	}
-	if v.at > q.At+livenessSlackMs {
-		return false
-	}
-	v.ended = max(v.ended, q.At)
-	return true
-}
-
-// goneHere handles an agent's disconnect on the control leader. It does nothing if the agent has
-// been seen since.
-func (n *Directory) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
-	if !n.Tracker.ended(&q) {
-		return struct{}{}, nil
-	}
-	c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
-	if q.Silent {
-		c.State, c.Reason = control.AgentUnresponsive, "connection timed out or was closed by a proxy; its leases remain valid until they expire"
-	} else if q.Stopped {
-		c.Reason = stoppedReason
-	}
-	return struct{}{}, n.DoLocal(ctx, spec.ControlShard, []ledger.Command{c})[0].Err
 }

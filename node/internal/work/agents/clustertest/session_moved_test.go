@@ -1,0 +1,169 @@
+//go:build integration
+
+package clustertest_test
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/internal/nodetest"
+)
+
+// movingAgent holds one task, and opens HTTP/1.1 sessions as the SDKs do.
+type movingAgent struct {
+	c                 *nodetest.Cluster
+	leader, old, next *nodetest.Node
+	keepalives        bool
+	task              string
+}
+
+func runMovingAgent(t *testing.T, keepalives bool, test func(a *movingAgent)) {
+	nodetest.Run(t, nodetest.Options{Nodes: 5, Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+		c.AwaitPlacement()
+		a := &movingAgent{c: c, leader: c.Leader(0), keepalives: keepalives}
+		others := c.Running(a.leader, c.Leader(1))
+		a.old, a.next = others[0], others[1]
+		c.Register("w", "build:go")
+		a.task = c.Submit(build(time.Hour))
+		a.leader.MustLease("w")
+		test(a)
+	})
+}
+
+func (a *movingAgent) connect(n *nodetest.Node) (closeSession func()) {
+	t := a.c.T()
+	host := a.c.NewHost()
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL+"/v1/agents/w/session", http.NoBody)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request.Header.Set(api.KeepalivesHeader, strconv.FormatBool(a.keepalives))
+	response, err := host.HTTP().Do(request)
+	if err != nil || response.StatusCode != http.StatusOK {
+		t.Fatalf("session: %v, %v; want status 200", response, err)
+	}
+	return func() {
+		host.CloseConns()
+		response.Body.Close()
+	}
+}
+
+// moveUnnoticed moves the session while the old node is unplugged. That node sees the close when it returns.
+func (a *movingAgent) moveUnnoticed() (closeSession func()) {
+	closeOld := a.connect(a.old)
+	a.c.Advance(2 * time.Second)
+	a.old.Host.Unplug()
+	a.c.Advance(10 * time.Second)
+	closeSession = a.connect(a.next)
+	closeOld()
+	a.c.Advance(3 * time.Second)
+	return closeSession
+}
+
+func (a *movingAgent) expect(agentState string, keepsLease bool) {
+	t := a.c.T()
+	t.Helper()
+	if agent, err := a.leader.Agent(t.Context(), "w"); err != nil || agent.State != agentState {
+		t.Errorf("the agent is %s (%s, error %v), want %s", agent.State, agent.StateReason, err, agentState)
+	}
+	if task := a.leader.MustTask(a.task); (task.State == "assigned") != keepsLease {
+		t.Errorf("the task is %s (%s); want it assigned: %v", task.State, task.LastError, keepsLease)
+	}
+}
+
+func TestReturningNodeEndsNoLeaseOfAMovedAgent(t *testing.T) {
+	for _, keepalives := range []bool{true, false} {
+		t.Run(fmt.Sprint("keepalives ", keepalives), func(t *testing.T) {
+			runMovingAgent(t, keepalives, func(a *movingAgent) {
+				closeSession := a.moveUnnoticed()
+				a.old.Host.Plug()
+				a.c.Advance(5 * time.Second)
+				a.expect(api.AgentHealthy, true)
+				closeSession()
+				a.c.Advance(1500 * time.Millisecond)
+				a.expect(api.AgentOffline, false)
+			})
+		})
+	}
+}
+
+// The close can arrive long after the node's return, because TCP backs off. The node may lead by then.
+func TestNewLeaderEndsNoLeaseOfAMovedAgent(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		closeOld := a.connect(a.old)
+		a.c.Partition(a.old)
+		a.c.Advance(10 * time.Second)
+		defer a.connect(a.next)()
+		a.c.Advance(time.Second)
+		a.c.Heal()
+		a.c.Advance(5 * time.Second)
+		a.c.TransferLeader(0, a.old)
+		a.c.Advance(100 * time.Millisecond)
+		closeOld()
+		a.c.Advance(3 * time.Second)
+		a.expect(api.AgentHealthy, true)
+	})
+}
+
+// An isolated node handles a request that the agent has given up, so the session that closes is the newer one.
+func TestAbandonedSessionEndsNoLease(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		defer a.connect(a.next)()
+		a.c.Partition(a.old)
+		a.c.Advance(10 * time.Second)
+		a.connect(a.old)()
+		a.c.Advance(2 * time.Second)
+		a.c.Heal()
+		a.c.Advance(5 * time.Second)
+		a.expect(api.AgentHealthy, true)
+	})
+}
+
+func TestMovedAgentOfAnUnreachableNodeKeepsItsLease(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		defer a.moveUnnoticed()()
+		a.next.Host.Unplug()
+		a.old.Host.Plug()
+		a.c.Advance(6 * time.Second)
+		a.expect(api.AgentUnresponsive, true)
+	})
+}
+
+// A node that is down does not delay the release of the tasks of an agent that has left it.
+func TestExitAfterAFailoverEndsTheLease(t *testing.T) {
+	for name, failOver := range map[string]func(a *movingAgent) (closeSession func()){
+		"the old node was killed": func(a *movingAgent) func() {
+			defer a.connect(a.old)()
+			a.c.Advance(3 * time.Second)
+			a.old.Kill()
+			return a.connect(a.next)
+		},
+		"the old node returned first": func(a *movingAgent) func() {
+			closeOld := a.connect(a.old)
+			a.c.Partition(a.old)
+			a.c.Advance(10 * time.Second)
+			closeSession := a.connect(a.next)
+			a.c.Advance(time.Second)
+			a.c.Heal()
+			a.c.Advance(6 * time.Second)
+			closeOld()
+			a.c.Advance(2 * time.Second)
+			a.old.Kill()
+			return closeSession
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runMovingAgent(t, true, func(a *movingAgent) {
+				closeSession := failOver(a)
+				a.c.Advance(2 * time.Second)
+				closeSession()
+				a.c.Advance(1500 * time.Millisecond)
+				a.expect(api.AgentOffline, false)
+			})
+		})
+	}
+}
