@@ -61,8 +61,8 @@ var methodNames = map[route.Method]string{
 
 	route.MethodCallbackConflict: "callback_conflict",
 
-	route.MethodStepDown:  "step_down",
-	route.MethodConnected: "connected",
+	route.MethodStepDown: "step_down",
+	route.MethodSessions: "sessions",
 
 	route.MethodEarlierRetry: "earlier_retry",
 	route.MethodQueueAhead:   "queue_ahead",

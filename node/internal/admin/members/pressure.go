@@ -52,7 +52,7 @@ func (n *Members) pressureHere(context.Context, struct{}) (pressure, error) { re
 // unpressed returns the preferred nodes whose pressure is no worse than that of a majority of the voters. The leader
 // may be one grade worse, so that nodes that fill up together do not pass the leadership around.
 func (n *Members) unpressed(voters, preferred []uint64) []uint64 {
-	grades := route.Poll(n.Router, voters, route.MethodPressure, struct{}{}, n.pressureHere)
+	grades := route.Poll(n.Router, voters, route.MethodPressure, n.pressureHere)
 	preferred = slices.DeleteFunc(slices.Clone(preferred), func(id uint64) bool { return grades[id] == pressureDamaged })
 	if len(grades) <= len(voters)/2 {
 		return preferred

@@ -74,7 +74,7 @@ func (s *Service) agreedShards(x shortage, kind func(demands) demand) (shards []
 	for _, member := range s.r.Members() {
 		nodes = append(nodes, member.RaftID)
 	}
-	responses := route.Poll(s.r, nodes, route.MethodSpaceDemands, struct{}{}, s.demandsHere)
+	responses := route.Poll(s.r, nodes, route.MethodSpaceDemands, s.demandsHere)
 	for _, st := range s.r.Store.Status() {
 		var voters []demand
 		for _, id := range st.Voters {

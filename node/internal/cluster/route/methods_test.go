@@ -19,7 +19,7 @@ var (
 		MethodAgents:          8,
 		MethodLiveness:        9,
 		MethodAgentGone:       10,
-		MethodConnected:       15,
+		MethodSessions:        15,
 		MethodPressure:        78,
 		MethodSpaceDemands:    79,
 		MethodWhy:             11,

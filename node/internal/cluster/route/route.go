@@ -25,6 +25,19 @@ func OnLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, 
 	return callLeader(ctx, n, shard, m, q, local, true)
 }
 
+// OnLeaderWith is OnLeader for a request that changes over time. It calls the function request for each attempt.
+func OnLeaderWith[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, request func() Q, local func(context.Context, Q) (R, error)) (r R, err error) {
+	err = n.atLeader(ctx, shard, true, func(ctx context.Context, via *Router, id uint64) (err error) {
+		if via == nil {
+			r, err = local(ctx, request())
+		} else {
+			r, err = CallPeer[Q, R](ctx, via, id, m, request())
+		}
+		return err
+	})
+	return r, err
+}
+
 // QueryLeader is OnLeader for read-only operations. A lost response is reported as a retryable error
 // instead of an unknown outcome.
 func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error)) (R, error) {
@@ -34,7 +47,7 @@ func QueryLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Metho
 // attempt runs an operation once: locally if via is nil, and otherwise as an RPC from via to node id.
 type attempt func(ctx context.Context, via *Router, id uint64) error
 
-// callLeader is the only generic part of the routing, because the compiler copies it for each pair of types.
+// callLeader leaves the routing to atLeader, because the compiler copies a generic function for each pair of types.
 func callLeader[Q, R any](ctx context.Context, n *Router, shard uint32, m Method, q Q, local func(context.Context, Q) (R, error), writes bool) (r R, err error) {
 	err = n.atLeader(ctx, shard, writes, func(ctx context.Context, via *Router, id uint64) (err error) {
 		if via == nil {

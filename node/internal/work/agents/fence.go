@@ -121,6 +121,7 @@ func (n *Agents) handleRemoteSession(from uint64, body string) {
 	turn, _ := strconv.ParseUint(number, 10, 32) // older releases send no turn
 	n.Turns.hear(agent, uint32(turn))
 	n.tracker.ForgetReports(agent)
+	n.tracker.SessionAnnounced(agent, from)
 	stays, mine := false, uint32(0)
 	fenced := n.Sessions.moved(agent, n.NowMillis(), func(x *session) bool {
 		mine = x.turn

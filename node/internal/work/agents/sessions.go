@@ -147,6 +147,15 @@ func (s *sessions) Connected(id string) bool {
 	return s.mu.of[id] != nil
 }
 
+// Age returns how long an agent's session on this node has been open, if it has one.
+func (s *sessions) Age(id string) (age time.Duration, connected bool) {
+	x := s.of(id)
+	if x == nil {
+		return 0, false
+	}
+	return s.clock().Sub(x.opened), true
+}
+
 // SendsKeepalives reports whether an agent has a session whose client has promised keepalives.
 func (s *sessions) SendsKeepalives(id string) bool {
 	x := s.of(id)

@@ -42,6 +42,8 @@ type Sessions interface {
 	// no more often if sparing is true.
 	Due(maxTurns int, sparing bool) []string
 	Connected(agent string) bool
+	// Age returns how long an agent's session has been open, if it has one.
+	Age(agent string) (age time.Duration, connected bool)
 	SendsKeepalives(agent string) bool
 }
 

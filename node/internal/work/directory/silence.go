@@ -86,9 +86,9 @@ func (r *Tracker) silent(a *control.Agent, interval int64) string {
 		limit = missedBeats * v.every
 	}
 	switch {
-	case v.open.millis-v.lastMillis >= keepaliveTimeout.Milliseconds():
+	case v.open-v.lastMillis >= keepaliveTimeout.Milliseconds():
 		return missedKeepalives
-	case max(v.lastMillis, v.open.millis) > now-limit:
+	case max(v.lastMillis, v.open) > now-limit:
 		return ""
 	case v.beats || told || v.every > 0:
 		return MissedHeartbeats

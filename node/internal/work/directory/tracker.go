@@ -34,6 +34,7 @@ type Tracker struct {
 		view  map[string]*agentView    // the control leader's view of each agent
 		beats map[string]lastHeartbeat // latest heartbeats received by this node
 		loads map[string]float64       // loads reported to this node or a peer
+		moves map[string]announcement  // the latest session that a peer has announced
 	}
 }
 
@@ -41,7 +42,7 @@ type agentView struct {
 	lastMillis    int64 // start of the current silence; a new leader restarts it
 	contactMillis int64 // the last contact; 0: none since this node became the leader
 	holds         int64 // when a node last reported that the agent holds a lease
-	open          openSessions
+	open          int64 // when a node last reported a session that needs keepalives
 	backoffReason string
 	heartbeatPolicy
 	load      float64
@@ -76,6 +77,7 @@ func newTracker(now func() int64) *Tracker {
 	r.mu.view = map[string]*agentView{}
 	r.mu.loads = map[string]float64{}
 	r.mu.beats = map[string]lastHeartbeat{}
+	r.mu.moves = map[string]announcement{}
 	return r
 }
 
@@ -119,6 +121,7 @@ func (r *Tracker) Forget(id string) {
 	defer r.mu.Unlock()
 	delete(r.mu.loads, id)
 	delete(r.mu.beats, id)
+	delete(r.mu.moves, id)
 }
 
 func (r *Tracker) takeFresh(nodeID string) []livenessReport {
@@ -146,7 +149,7 @@ func (r *Tracker) merge(list []livenessReport) (news []livenessReport) {
 	defer r.mu.Unlock()
 	for _, s := range list {
 		if s.Open {
-			r.viewOf(s.Agent).open.add(s.Node, now)
+			r.viewOf(s.Agent).open = now
 			continue
 		}
 		if s.Holds {

@@ -35,8 +35,11 @@ func runMovingAgent(t *testing.T, keepalives bool, test func(a *movingAgent)) {
 }
 
 func (a *movingAgent) connect(n *nodetest.Node) (closeSession func()) {
+	return a.connectFrom(a.c.NewHost(), n)
+}
+
+func (a *movingAgent) connectFrom(host *nodetest.Host, n *nodetest.Node) (closeSession func()) {
 	t := a.c.T()
-	host := a.c.NewHost()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL+"/v1/agents/w/session", http.NoBody)
 	if err != nil {
 		t.Fatal(err)
@@ -61,6 +64,20 @@ func (a *movingAgent) moveUnnoticed() (closeSession func()) {
 	closeSession = a.connect(a.next)
 	closeOld()
 	a.c.Advance(3 * time.Second)
+	return closeSession
+}
+
+// leaveStaleSession moves the session while the old node is unplugged. That node returns, but never sees the close.
+func (a *movingAgent) leaveStaleSession() (closeSession func()) {
+	host := a.c.NewHost()
+	a.c.T().Cleanup(a.connectFrom(host, a.old))
+	host.Unplug()
+	a.old.Host.Unplug()
+	a.c.Advance(10 * time.Second)
+	closeSession = a.connect(a.next)
+	a.c.Advance(time.Second)
+	a.old.Host.Plug()
+	a.c.Advance(5 * time.Second)
 	return closeSession
 }
 
@@ -123,17 +140,49 @@ func TestAbandonedSessionEndsNoLease(t *testing.T) {
 	})
 }
 
-func TestMovedAgentOfAnUnreachableNodeKeepsItsLease(t *testing.T) {
+// The isolated node sees the close at once, but its report waits for a leader.
+func TestDelayedReportEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	runMovingAgent(t, true, func(a *movingAgent) {
-		defer a.moveUnnoticed()()
-		a.next.Host.Unplug()
-		a.old.Host.Plug()
-		a.c.Advance(6 * time.Second)
-		a.expect(api.AgentUnresponsive, true)
+		a.c.Partition(a.old)
+		a.c.Advance(10 * time.Second)
+		closeOld := a.connect(a.old)
+		a.c.Advance(2 * time.Second)
+		defer a.connect(a.next)()
+		closeOld()
+		a.c.Advance(7 * time.Second)
+		a.c.Heal()
+		a.c.Advance(5 * time.Second)
+		a.expect(api.AgentHealthy, true)
 	})
 }
 
-// A node that is down does not delay the release of the tasks of an agent that has left it.
+func TestMovedAgentOfAnUnreachableNodeKeepsItsLease(t *testing.T) {
+	for _, keepalives := range []bool{true, false} {
+		t.Run(fmt.Sprint("keepalives ", keepalives), func(t *testing.T) {
+			runMovingAgent(t, keepalives, func(a *movingAgent) {
+				defer a.moveUnnoticed()()
+				a.next.Host.Unplug()
+				a.old.Host.Plug()
+				a.c.Advance(6 * time.Second)
+				a.expect(api.AgentUnresponsive, true)
+			})
+		})
+	}
+}
+
+func TestStalledNodeDoesNotDelayAnExit(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		closeSession := a.connect(a.next)
+		a.c.Advance(2 * time.Second)
+		closeSession()
+		a.c.Advance(900 * time.Millisecond)
+		a.old.Host.Unplug()
+		a.c.Advance(300 * time.Millisecond)
+		a.expect(api.AgentOffline, false)
+	})
+}
+
+// The node that an agent has left does not delay the release of its tasks, whatever becomes of the old session.
 func TestExitAfterAFailoverEndsTheLease(t *testing.T) {
 	for name, failOver := range map[string]func(a *movingAgent) (closeSession func()){
 		"the old node was killed": func(a *movingAgent) func() {
@@ -141,6 +190,13 @@ func TestExitAfterAFailoverEndsTheLease(t *testing.T) {
 			a.c.Advance(3 * time.Second)
 			a.old.Kill()
 			return a.connect(a.next)
+		},
+		"the old session stays open": func(a *movingAgent) func() {
+			return a.leaveStaleSession()
+		},
+		"the old node failed before it saw the close": func(a *movingAgent) func() {
+			defer a.old.Kill()
+			return a.leaveStaleSession()
 		},
 		"the old node returned first": func(a *movingAgent) func() {
 			closeOld := a.connect(a.old)
