@@ -13,13 +13,13 @@ const pollTimeout = time.Second
 // Poll calls a method on several nodes at once, or local for this node. It returns the responses by node, and omits
 // the nodes that fail, are disconnected or do not respond in time.
 func Poll[R any](n *Router, nodes []uint64, m Method, local func(context.Context, struct{}) (R, error)) map[uint64]R {
-	return PollWithin(n, pollTimeout, nodes, m, struct{}{}, local)
+	ctx, cancel := n.WithPeerTimeout(n.Ctx, pollTimeout)
+	defer cancel()
+	return PollWith(ctx, n, nodes, m, struct{}{}, local)
 }
 
-// PollWithin is Poll with a request, and a timeout for a LAN.
-func PollWithin[Q, R any](n *Router, timeout time.Duration, nodes []uint64, m Method, q Q, local func(context.Context, Q) (R, error)) map[uint64]R {
-	ctx, cancel := n.WithPeerTimeout(n.Ctx, timeout)
-	defer cancel()
+// PollWith is Poll with a request. It waits until ctx ends.
+func PollWith[Q, R any](ctx context.Context, n *Router, nodes []uint64, m Method, q Q, local func(context.Context, Q) (R, error)) map[uint64]R {
 	var calls contain.Group
 	var mu sync.Mutex // guards responses
 	responses := map[uint64]R{}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/quorate/quorate/node/internal/cluster/route"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
 )
 
 // An agent has at most one session in the cluster. The node that opens a session notifies the
@@ -59,6 +60,7 @@ func (n *Agents) resumes(agent, token string) (turn uint32, ok bool) {
 
 // announceSession notifies the peers that an agent connected to this node.
 func (n *Agents) announceSession(agent string, turn uint32) {
+	n.tracker.SessionAnnounced(agent, n.ID.RaftID, turn)
 	for _, v := range n.Others() {
 		n.announceTo(v.RaftID, agent, turn)
 	}
@@ -68,9 +70,7 @@ func (n *Agents) announceTo(id uint64, agent string, turn uint32) {
 	n.Peers.Notify(id, route.NotifySession, []byte(agent+"\x00"+strconv.FormatUint(uint64(turn), 10)))
 }
 
-// sessionCross is the window in which turns decide between two sessions. It must exceed the delay
-// of any notification.
-const sessionCross = 5 * time.Second
+const sessionCross = directory.SessionCross
 
 // sessionOrder keeps each agent's latest session turn for at least sessionCross.
 type sessionOrder struct {
@@ -121,7 +121,7 @@ func (n *Agents) handleRemoteSession(from uint64, body string) {
 	turn, _ := strconv.ParseUint(number, 10, 32) // older releases send no turn
 	n.Turns.hear(agent, uint32(turn))
 	n.tracker.ForgetReports(agent)
-	n.tracker.SessionAnnounced(agent, from)
+	n.tracker.SessionAnnounced(agent, from, uint32(turn))
 	stays, mine := false, uint32(0)
 	fenced := n.Sessions.moved(agent, n.NowMillis(), func(x *session) bool {
 		mine = x.turn

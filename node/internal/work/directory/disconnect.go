@@ -38,7 +38,7 @@ func (n *Directory) ReportLost(id string, ended int64, lasted time.Duration, sil
 	if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return // a leader of an older release would end the agent's leases
 	}
-	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Lasted: lasted.Milliseconds(), Silent: silent, Stopped: drained}
+	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Lasted: max(lasted.Milliseconds(), 1), Silent: silent, Stopped: drained}
 	began := time.Now()
 	request := func() goneRequest {
 		gone.Retried = time.Since(began).Milliseconds()
@@ -60,6 +60,7 @@ type disconnectQueue struct {
 type disconnect struct {
 	goneRequest
 	receivedMillis int64
+	postponed      bool // the leader has waited for a keepalive
 }
 
 // openedMillis returns when the session opened, by the leader's clock. Network delay makes the result late.
@@ -85,7 +86,7 @@ func (n *Directory) goneHere(_ context.Context, q goneRequest) (struct{}, error)
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return struct{}{}, problem.ErrNotLeader
 	}
-	n.disconnects.add(disconnect{q, n.NowMillis()})
+	n.disconnects.add(disconnect{goneRequest: q, receivedMillis: n.NowMillis()})
 	return struct{}{}, nil
 }
 
@@ -107,13 +108,18 @@ func (n *Directory) recordDisconnects(list []disconnect) {
 	survey := n.surveySessions(list)
 	var cmds []ledger.Command
 	for _, d := range list {
+		successor := survey.successorOf(&d, n.Tracker.lastAnnouncement(d.Agent))
+		if successor == unclearSuccessor && !d.postponed {
+			n.postpone(d)
+			continue
+		}
 		q := d.goneRequest
 		q.Age += n.NowMillis() - d.receivedMillis
-		if survey.hasSuccessor(&d) || !n.Tracker.ended(&q) {
+		if successor == hasSuccessor || !n.Tracker.ended(&q) {
 			continue
 		}
 		c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
-		if q.Silent || survey.mayHaveSuccessor(&d, n.Tracker.lastAnnouncement(q.Agent)) {
+		if q.Silent || successor == unreachableSuccessor {
 			c.State, c.Reason = control.AgentUnresponsive, "connection timed out or was closed by a proxy; its leases remain valid until they expire"
 		} else if q.Stopped {
 			c.Reason = stoppedReason
@@ -127,6 +133,16 @@ func (n *Directory) recordDisconnects(list []disconnect) {
 	if i := slices.IndexFunc(results, func(r route.CommandResult) bool { return r.Err != nil }); i >= 0 && !n.Closing() {
 		n.Cfg.Logger.Warn("failed to record lost agents; their leases will expire normally", "layer", "L3", "error", results[i].Err)
 	}
+}
+
+// postpone checks a disconnect again once a live agent's keepalive must have arrived.
+func (n *Directory) postpone(d disconnect) {
+	d.postponed = true
+	n.Background(func() {
+		if route.Sleep(n.Ctx, recheckDelay) {
+			n.disconnects.add(d)
+		}
+	})
 }
 
 // livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are

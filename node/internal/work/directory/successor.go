@@ -4,36 +4,53 @@ package directory
 //
 //   - A newer session is a successor, so the agent is not lost.
 //   - An older one is not: its node may have missed the move, and must not hide the agent's exit.
-//   - A session that closed at once may come from a request that the agent had given up. Its age then says nothing, and
-//     any other session is a successor.
+//   - The order is unclear if the two opened at about the same time, or if the closed one ended at once, because a node may
+//     handle a request that the agent has long given up. The agent is then lost unless its next keepalive arrives.
 //   - If a node has announced a newer session but does not respond, the agent counts as silent and keeps its leases until
 //     they expire. Other nodes that do not respond are ignored.
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
 const (
-	surveyTimeout   = 100 * time.Millisecond // short, because a frozen node delays every disconnect by this time
-	abandonedMillis = 1_000                  // a shorter session counts as closed at once
+	// surveyTimeout is added to the measured round trip. It does not grow with the network profile, because a frozen node
+	// delays every disconnect by this time.
+	surveyTimeout   = 100 * time.Millisecond
+	abandonedMillis = 1_000 // a shorter session counts as ended at once
+	recheckDelay    = api.KeepaliveInterval + time.Second
 )
 
-// announcement records which peer announced a session, and when.
+// SessionCross is the window in which turns decide between two sessions. It must exceed the delay
+// of any notification.
+const SessionCross = 5 * time.Second
+
+// announcement records which node announced a session, and when.
 type announcement struct {
 	node   uint64
+	turn   uint32
 	millis int64
 }
 
-// SessionAnnounced records that an agent has opened a session on a peer. Every node does so, because it may lead later.
-func (r *Tracker) SessionAnnounced(agent string, node uint64) {
+// SessionAnnounced records that an agent has opened a session. Every node does so, because it may lead later. Of two
+// concurrent sessions, it keeps the one that fences the other.
+func (r *Tracker) SessionAnnounced(agent string, node uint64, turn uint32) {
+	now := r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.mu.moves[agent]; ok || len(r.mu.moves) < lease.MaxAgents {
-		r.mu.moves[agent] = announcement{node, r.now()}
+	last, known := r.mu.moves[agent]
+	concurrent := now-last.millis <= SessionCross.Milliseconds()
+	if concurrent && cmp.Or(cmp.Compare(turn, last.turn), cmp.Compare(node, last.node)) <= 0 {
+		return
+	}
+	if known || len(r.mu.moves) < lease.MaxAgents {
+		r.mu.moves[agent] = announcement{node, turn, now}
 	}
 }
 
@@ -60,7 +77,13 @@ func (n *Directory) surveySessions(list []disconnect) sessionSurvey {
 	for i, m := range members {
 		nodes[i] = m.RaftID
 	}
-	responses := route.PollWithin(n.Router, surveyTimeout, nodes, route.MethodSessions, agents, n.sessionAgesHere)
+	timeout := surveyTimeout
+	if n.Peers != nil {
+		timeout += n.Peers.LongestRoundTrip()
+	}
+	ctx, cancel := context.WithTimeout(n.Ctx, timeout)
+	defer cancel()
+	responses := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionAgesHere)
 	now := n.NowMillis()
 	s := sessionSurvey{opened: map[string]int64{}, unresponsive: map[uint64]string{}, delayMillis: n.PeerTimeout(route.AttemptTimeout).Milliseconds()}
 	for _, m := range members {
@@ -86,14 +109,30 @@ func (n *Directory) sessionAgesHere(_ context.Context, agents []string) (map[str
 	return ages, nil
 }
 
-// hasSuccessor reports whether the agent has a session that replaces the closed one.
-func (s *sessionSurvey) hasSuccessor(d *disconnect) bool {
-	opened, connected := s.opened[d.Agent]
-	return connected && (d.Lasted < abandonedMillis || opened > d.openedMillis()-s.delayMillis)
-}
+// succession says whether another session has replaced a closed one.
+type succession int
 
-// mayHaveSuccessor reports whether last announced a newer session, on another node that did not respond.
-func (s *sessionSurvey) mayHaveSuccessor(d *disconnect, last announcement) bool {
+const (
+	noSuccessor          succession = iota
+	hasSuccessor                    // a newer session is open
+	unclearSuccessor                // another session is open, and may be newer
+	unreachableSuccessor            // a node that did not respond has announced a newer session
+)
+
+// successorOf judges a disconnect, given the agent's last announcement.
+func (s *sessionSurvey) successorOf(d *disconnect, last announcement) succession {
+	if d.Lasted == 0 { // a node of an older release does not say when the session opened
+		return noSuccessor
+	}
+	opened, connected := s.opened[d.Agent]
 	node, unresponsive := s.unresponsive[last.node]
-	return unresponsive && node != d.Node && last.millis > d.openedMillis()
+	switch {
+	case connected && opened > d.openedMillis():
+		return hasSuccessor
+	case unresponsive && node != d.Node && last.millis > d.openedMillis():
+		return unreachableSuccessor
+	case connected && (d.Lasted < abandonedMillis || opened > d.openedMillis()-s.delayMillis):
+		return unclearSuccessor
+	}
+	return noSuccessor
 }

@@ -34,7 +34,7 @@ type Tracker struct {
 		view  map[string]*agentView    // the control leader's view of each agent
 		beats map[string]lastHeartbeat // latest heartbeats received by this node
 		loads map[string]float64       // loads reported to this node or a peer
-		moves map[string]announcement  // the latest session that a peer has announced
+		moves map[string]announcement  // the latest session that any node has announced
 	}
 }
 

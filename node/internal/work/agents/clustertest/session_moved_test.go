@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
@@ -22,7 +23,11 @@ type movingAgent struct {
 }
 
 func runMovingAgent(t *testing.T, keepalives bool, test func(a *movingAgent)) {
-	nodetest.Run(t, nodetest.Options{Nodes: 5, Shards: 1, Latency: time.Millisecond}, func(t *testing.T, c *nodetest.Cluster) {
+	runMovingAgentWith(t, nil, keepalives, test)
+}
+
+func runMovingAgentWith(t *testing.T, config func(*node.Config), keepalives bool, test func(a *movingAgent)) {
+	nodetest.Run(t, nodetest.Options{Nodes: 5, Shards: 1, Latency: time.Millisecond, Config: config}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
 		a := &movingAgent{c: c, leader: c.Leader(0), keepalives: keepalives}
 		others := c.Running(a.leader, c.Leader(1))
@@ -126,18 +131,28 @@ func TestNewLeaderEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	})
 }
 
-// An isolated node handles a request that the agent has given up, so the session that closes is the newer one.
-func TestAbandonedSessionEndsNoLease(t *testing.T) {
-	runMovingAgent(t, true, func(a *movingAgent) {
-		defer a.connect(a.next)()
-		a.c.Partition(a.old)
-		a.c.Advance(10 * time.Second)
-		a.connect(a.old)()
-		a.c.Advance(2 * time.Second)
-		a.c.Heal()
-		a.c.Advance(5 * time.Second)
-		a.expect(api.AgentHealthy, true)
-	})
+// An isolated node handles a request that the agent has given up, so the session that closes is the newer one. Only a
+// keepalive distinguishes this from a replacement that crashed at once, while its predecessor is frozen.
+func TestKeepaliveDecidesAfterAnAbandonedSession(t *testing.T) {
+	for state, alive := range map[string]bool{api.AgentHealthy: true, api.AgentOffline: false} {
+		t.Run(state, func(t *testing.T) {
+			runMovingAgent(t, true, func(a *movingAgent) {
+				defer a.connect(a.next)()
+				a.c.Partition(a.old)
+				a.c.Advance(10 * time.Second)
+				a.connect(a.old)()
+				a.c.Advance(2 * time.Second)
+				a.c.Heal()
+				a.c.Advance(api.KeepaliveInterval)
+				a.expect(api.AgentHealthy, true)
+				if alive {
+					a.leader.Fetch(http.MethodPost, "/v1/agents/heartbeats", "", `{"heartbeats":[],"keepalive":{"agent_id":"w"}}`)
+				}
+				a.c.Advance(4 * time.Second)
+				a.expect(state, alive)
+			})
+		})
+	}
 }
 
 // The isolated node sees the close at once, but its report waits for a leader.
@@ -171,15 +186,19 @@ func TestMovedAgentOfAnUnreachableNodeKeepsItsLease(t *testing.T) {
 }
 
 func TestStalledNodeDoesNotDelayAnExit(t *testing.T) {
-	runMovingAgent(t, true, func(a *movingAgent) {
-		closeSession := a.connect(a.next)
-		a.c.Advance(2 * time.Second)
-		closeSession()
-		a.c.Advance(900 * time.Millisecond)
-		a.old.Host.Unplug()
-		a.c.Advance(300 * time.Millisecond)
-		a.expect(api.AgentOffline, false)
-	})
+	for _, profile := range []string{"lan", "wan"} {
+		t.Run(profile, func(t *testing.T) {
+			runMovingAgentWith(t, func(cfg *node.Config) { cfg.NetworkProfile = profile }, true, func(a *movingAgent) {
+				closeSession := a.connect(a.next)
+				a.c.Advance(2 * time.Second)
+				closeSession()
+				a.c.Advance(900 * time.Millisecond)
+				a.old.Host.Unplug()
+				a.c.Advance(300 * time.Millisecond)
+				a.expect(api.AgentOffline, false)
+			})
+		})
+	}
 }
 
 // The node that an agent has left does not delay the release of its tasks, whatever becomes of the old session.
@@ -197,6 +216,17 @@ func TestExitAfterAFailoverEndsTheLease(t *testing.T) {
 		"the old node failed before it saw the close": func(a *movingAgent) func() {
 			defer a.old.Kill()
 			return a.leaveStaleSession()
+		},
+		"the old session was announced late": func(a *movingAgent) func() {
+			a.c.CutOneWay(a.old.Host, a.leader.Host)
+			defer a.connect(a.old)()
+			a.c.Advance(100 * time.Millisecond)
+			closeSession := a.connect(a.next)
+			a.c.Advance(500 * time.Millisecond)
+			a.c.Heal()
+			a.c.Advance(10 * time.Second)
+			a.old.Stop()
+			return closeSession
 		},
 		"the old node returned first": func(a *movingAgent) func() {
 			closeOld := a.connect(a.old)
