@@ -166,8 +166,7 @@ func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 	if _, err := n.directory.AwaitLocal(ctx, agent); err != nil {
 		return err
 	}
-	n.cutHere(agent)
-	n.NotifyPeers(route.NotifyDisconnect, agent)
+	n.directory.EndSessions(agent)
 	return nil
 }
 
@@ -175,13 +174,14 @@ func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 func (n *Agents) cutHeard(_ uint64, body []byte) {
 	var agent string
 	if json.Unmarshal(body, &agent) == nil {
-		n.cutHere(agent)
+		n.Sessions.Cut(agent)
 	}
 }
 
-func (n *Agents) cutHere(agent string) {
-	if x := n.Sessions.of(agent); x != nil {
-		n.Sessions.dismiss(agent, x, problem.Disconnected.Errorf("agent %s was disconnected on purpose", agent))
+// Cut ends an agent's session on this node with an error that tells it to reconnect.
+func (s *sessions) Cut(agent string) {
+	if x := s.of(agent); x != nil {
+		s.dismiss(agent, x, problem.Disconnected.Errorf("agent %s was disconnected on purpose", agent))
 	}
 }
 

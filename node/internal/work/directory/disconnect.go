@@ -20,6 +20,9 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
+// SessionGrace is the time that an agent has to reconnect before it counts as lost.
+const SessionGrace = time.Second
+
 type goneRequest struct {
 	Agent   string `json:"agent"`
 	Age     int64  `json:"age_ms"` // how long ago the connection ended
@@ -60,7 +63,7 @@ type disconnectQueue struct {
 type disconnect struct {
 	goneRequest
 	receivedMillis int64
-	postponed      bool // the leader has waited for a keepalive
+	probed         bool // the leader has ended the agent's other session
 }
 
 // openedMillis returns when the session opened, by the leader's clock. Network delay makes the result late.
@@ -109,13 +112,13 @@ func (n *Directory) recordDisconnects(list []disconnect) {
 	var cmds []ledger.Command
 	for _, d := range list {
 		successor := survey.successorOf(&d, n.Tracker.lastAnnouncement(d.Agent))
-		if successor == unclearSuccessor && !d.postponed {
-			n.postpone(d)
-			continue
-		}
 		q := d.goneRequest
 		q.Age += n.NowMillis() - d.receivedMillis
 		if successor == hasSuccessor || !n.Tracker.ended(&q) {
+			continue
+		}
+		if successor == unclearSuccessor && !d.probed && !q.Silent {
+			n.probe(d)
 			continue
 		}
 		c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
@@ -135,14 +138,21 @@ func (n *Directory) recordDisconnects(list []disconnect) {
 	}
 }
 
-// postpone checks a disconnect again once a live agent's keepalive must have arrived.
-func (n *Directory) postpone(d disconnect) {
-	d.postponed = true
+// probe ends an agent's sessions, and checks its disconnect again once a live agent must have reconnected.
+func (n *Directory) probe(d disconnect) {
+	d.probed = true
+	n.EndSessions(d.Agent)
 	n.Background(func() {
-		if route.Sleep(n.Ctx, recheckDelay) {
+		if route.Sleep(n.Ctx, SessionGrace+n.surveyTimeout()) {
 			n.disconnects.add(d)
 		}
 	})
+}
+
+// EndSessions ends an agent's session on any node, and tells the agent to reconnect.
+func (n *Directory) EndSessions(agent string) {
+	n.sessions.Cut(agent)
+	n.NotifyPeers(route.NotifyDisconnect, agent)
 }
 
 // livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are

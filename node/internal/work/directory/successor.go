@@ -5,7 +5,8 @@ package directory
 //   - A newer session is a successor, so the agent is not lost.
 //   - An older one is not: its node may have missed the move, and must not hide the agent's exit.
 //   - The order is unclear if the two opened at about the same time, or if the closed one ended at once, because a node may
-//     handle a request that the agent has long given up. The agent is then lost unless its next keepalive arrives.
+//     handle a request that the agent has long given up. The leader then ends the other session too, and the agent is lost
+//     unless it reconnects.
 //   - If a node has announced a newer session but does not respond, the agent counts as silent and keeps its leases until
 //     they expire. Other nodes that do not respond are ignored.
 
@@ -14,18 +15,21 @@ import (
 	"context"
 	"time"
 
-	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
-const (
-	// surveyTimeout is added to the measured round trip. It does not grow with the network profile, because a frozen node
-	// delays every disconnect by this time.
-	surveyTimeout   = 100 * time.Millisecond
-	abandonedMillis = 1_000 // a shorter session counts as ended at once
-	recheckDelay    = api.KeepaliveInterval + time.Second
-)
+// abandonedMillis is the duration below which a session counts as ended at once.
+const abandonedMillis = 1_000
+
+// surveyTimeout does not grow with the network profile, because a frozen node delays every disconnect by this time.
+func (n *Directory) surveyTimeout() time.Duration {
+	const processing = 100 * time.Millisecond
+	if n.Peers == nil {
+		return processing
+	}
+	return processing + n.Peers.LongestRoundTrip()
+}
 
 // SessionCross is the window in which turns decide between two sessions. It must exceed the delay
 // of any notification.
@@ -77,11 +81,7 @@ func (n *Directory) surveySessions(list []disconnect) sessionSurvey {
 	for i, m := range members {
 		nodes[i] = m.RaftID
 	}
-	timeout := surveyTimeout
-	if n.Peers != nil {
-		timeout += n.Peers.LongestRoundTrip()
-	}
-	ctx, cancel := context.WithTimeout(n.Ctx, timeout)
+	ctx, cancel := context.WithTimeout(n.Ctx, n.surveyTimeout())
 	defer cancel()
 	responses := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionAgesHere)
 	now := n.NowMillis()

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
@@ -21,7 +20,7 @@ import (
 )
 
 // SessionGrace is the time that an agent has to reconnect before it counts as lost.
-const SessionGrace = time.Second
+const SessionGrace = directory.SessionGrace
 
 // Sessions is the dispatcher's view of the agents' connections to this node.
 type Sessions interface {
