@@ -126,9 +126,14 @@ func option(args []string, name string) string {
 	return ""
 }
 
+// standardInput returns the prompt. It is empty if the runner was killed before it wrote it, and the real programs then
+// exit without a model call.
 func standardInput() string {
 	b, err := io.ReadAll(os.Stdin)
 	exitOn(err)
+	if len(b) == 0 {
+		exitOn(errors.New("no prompt on standard input"))
+	}
 	return string(b)
 }
 
