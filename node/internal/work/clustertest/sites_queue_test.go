@@ -338,3 +338,36 @@ func TestLinkedPauseEndsWithItsLink(t *testing.T) {
 		w.work(w.plain)
 	})
 }
+
+// The link lifts its pause of the copies if a comparison omits it, so no part of that response may be outdated.
+func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
+	for _, role := range []string{"the link's node", "the shard's leader"} {
+		t.Run(role, func(t *testing.T) {
+			runLinked(t, nodetest.Options{Shards: 1, DiskFaults: true}, func(t *testing.T, l *linked) {
+				w := l.down()
+				w.origin.Submit(w.spec(w.plain, "k"))
+				w.awaitCopy("k")
+				l.check(l.stop())
+				site, err := l.site.Admin.LinkConnect(t.Context(), api.LinkConnect{LinkRef: api.LinkRef{Site: shop}, Inbound: []string{"count:*"}})
+				l.check(err)
+				l.hub.AwaitPlacement()
+				current, lagging := l.hub.Nodes[0], l.hub.Nodes[1]
+				asked, shardLeader := lagging, current
+				if role == "the shard's leader" {
+					asked, shardLeader = current, lagging
+				}
+				l.hub.TransferLeader(0, current)
+				l.hub.TransferLeader(1, shardLeader)
+				lagging.StallLog(5 * time.Second)
+				admin := l.hub.ClientOf(current)
+				l.check(nodetest.Err(admin.Register(t.Context(), nodetest.Manifest("other", 0, "do:it")))) // blocks the log
+				l.check(nodetest.Err(admin.PauseTasks(t.Context(), api.Pause{FleetID: shop})))
+				state, err := asked.ClientWith(l.file.Token).LinkCompare(t.Context(), api.LinkCompare{LinkRef: api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}})
+				l.check(err)
+				if len(state.Blocked) != 1 {
+					t.Errorf("the comparison lists %+v as blocked, want the paused task", state.Blocked)
+				}
+			})
+		})
+	}
+}

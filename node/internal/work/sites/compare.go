@@ -57,8 +57,10 @@ func (e *end) compareHeld(ctx context.Context, known api.LinkDigest) (out api.Li
 	if out.Same = leases.Digest == known; !out.Same {
 		out.Running = leases.List
 	}
-	if out.Blocked, err = e.pausedTasks(ctx); err != nil {
-		return out, err
+	if len(leases.List) > 0 {
+		if out.Blocked, err = e.pausedTasks(ctx); err != nil {
+			return out, err
+		}
 	}
 	err = e.eachTask(ctx, api.TaskFilter{AgentID: e.agent, States: []string{ledger.StateUnknown.String()}, Brief: true}, func(t *api.Task) {
 		if e.awaits(t) && !t.AwaitsLink { // the list omits the mark

@@ -34,6 +34,7 @@ const (
 type surveyRequest struct {
 	Fleet    string   `json:"fleet"`
 	Patterns []string `json:"patterns,omitempty"`
+	Current  bool     `json:"current,omitempty"` // the response must reflect every acknowledged pause
 }
 
 // survey describes a link's queues.
@@ -43,10 +44,10 @@ type survey struct {
 	Paused []string        `json:"paused,omitempty"` // held tasks
 }
 
-func (e *end) survey(ctx context.Context, patterns []string) (survey, error) {
+func (e *end) survey(ctx context.Context, request surveyRequest) (survey, error) {
 	all := survey{Ready: map[string]bool{}, Held: map[string]int{}}
 	for _, shard := range e.taskShards() {
-		q := leasesRequest{Shard: shard, Agent: e.agent, Survey: &surveyRequest{e.fleet, withVerifiers(patterns)}}
+		q := leasesRequest{Shard: shard, Agent: e.agent, Survey: &request}
 		some, err := route.QueryLeader(ctx, e.r, shard, route.MethodLinkLeases, q, e.leasesHere)
 		if err != nil {
 			return all, err
@@ -62,7 +63,12 @@ func (e *end) survey(ctx context.Context, patterns []string) (survey, error) {
 	return all, nil
 }
 
-func (s *Service) surveyHere(table *lease.Table, agent string, q *surveyRequest) (linkLeases, error) {
+func (s *Service) surveyHere(ctx context.Context, table *lease.Table, agent string, q *surveyRequest) (linkLeases, error) {
+	if q.Current {
+		if err := s.r.AwaitControl(ctx); err != nil {
+			return linkLeases{}, err
+		}
+	}
 	out := survey{Ready: map[string]bool{}, Held: map[string]int{}}
 	if len(q.Patterns) > 0 {
 		table.EachWaiting(func(_, _ int64) bool { return s.fleets.HasTaskPauses() }, func(b *task.Brief, _ int) {
@@ -108,7 +114,7 @@ func (e *end) leaseOutbound(ctx context.Context, request api.LeaseRequest, perCa
 func (e *end) leaseWithRoom(ctx context.Context, request api.LeaseRequest) ([]api.Lease, error) {
 	untilReport, stop := e.reports.watch(ctx, e.site)
 	defer stop()
-	queues, err := e.survey(ctx, e.Outbound)
+	queues, err := e.survey(ctx, surveyRequest{Fleet: e.fleet, Patterns: withVerifiers(e.Outbound)})
 	if err != nil {
 		return nil, err
 	}
@@ -160,12 +166,16 @@ func roomByCapability(held map[string]int) func(capability string) int {
 	}
 }
 
-// pausedTasks returns the held tasks that a pause covers.
+// pausedTasks returns the held tasks that a pause covers. The link resumes the copies of all others, so this node and
+// the shards' leaders first catch up with the control shard.
 func (e *end) pausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
+	if err := e.r.AwaitControl(ctx); err != nil {
+		return nil, err
+	}
 	if !e.fleets.HasPauses() || !e.hasFormat7() {
 		return nil, nil
 	}
-	queues, err := e.survey(ctx, nil)
+	queues, err := e.survey(ctx, surveyRequest{Fleet: e.fleet, Current: true})
 	if err != nil || len(queues.Paused) == 0 {
 		return nil, err
 	}
@@ -212,7 +222,7 @@ func (e *end) blockedCopies(ctx context.Context, carriers carriersByKey) (list [
 	if !e.hasFormat7() {
 		return nil, nil
 	}
-	queues, err := e.survey(ctx, e.Inbound)
+	queues, err := e.survey(ctx, surveyRequest{Fleet: e.fleet, Patterns: withVerifiers(e.Inbound)})
 	if err != nil || len(queues.Ready) == 0 {
 		return nil, err
 	}
