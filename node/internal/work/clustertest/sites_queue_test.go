@@ -362,10 +362,24 @@ func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
 				admin := l.hub.ClientOf(current)
 				l.check(nodetest.Err(admin.Register(t.Context(), nodetest.Manifest("other", 0, "do:it")))) // blocks the log
 				l.check(nodetest.Err(admin.PauseTasks(t.Context(), api.Pause{FleetID: shop})))
-				state, err := asked.ClientWith(l.file.Token).LinkCompare(t.Context(), api.LinkCompare{LinkRef: api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}})
-				l.check(err)
-				if len(state.Blocked) != 1 {
-					t.Errorf("the comparison lists %+v as blocked, want the paused task", state.Blocked)
+				compare := func(known api.LinkDigest) api.LinkState {
+					began := time.Now()
+					ref := api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}
+					state, err := asked.ClientWith(l.file.Token).LinkCompare(t.Context(), api.LinkCompare{LinkRef: ref, Blocked: known})
+					l.check(err)
+					if took := time.Since(began); took > time.Second {
+						t.Errorf("the comparison took %v, and delays cancellations", took)
+					}
+					return state
+				}
+				compare(0)
+				const known = 7 // the digest of a link that has paused copies
+				if state := compare(known); state.BlockedDigest != known {
+					t.Errorf("the comparison replaces the link's pauses with %+v", state.Blocked)
+				}
+				l.hub.Advance(5 * time.Second)
+				if state := compare(known); len(state.Blocked) != 1 {
+					t.Errorf("after the lag, the comparison lists %+v as blocked, want the paused task", state.Blocked)
 				}
 			})
 		})

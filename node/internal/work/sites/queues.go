@@ -166,16 +166,25 @@ func roomByCapability(held map[string]int) func(capability string) int {
 	}
 }
 
-// pausedTasks returns the held tasks that a pause covers. The link resumes the copies of all others, so this node and
-// the shards' leaders first catch up with the control shard.
-func (e *end) pausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
+// confirmTimeout limits how long a lagging node delays a comparison, and thus the link's cancellations and results.
+const confirmTimeout = 500 * time.Millisecond
+
+// confirmedPausedTasks is pausedTasks after this node and the shards' leaders have caught up with the control shard.
+func (e *end) confirmedPausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
+	ctx, cancel := e.r.WithPeerTimeout(ctx, confirmTimeout)
+	defer cancel()
 	if err := e.r.AwaitControl(ctx); err != nil {
 		return nil, err
 	}
+	return e.pausedTasks(ctx, surveyRequest{Fleet: e.fleet, Current: true})
+}
+
+// pausedTasks returns the held tasks that a pause covers.
+func (e *end) pausedTasks(ctx context.Context, request surveyRequest) ([]api.LinkBlocked, error) {
 	if !e.fleets.HasPauses() || !e.hasFormat7() {
 		return nil, nil
 	}
-	queues, err := e.survey(ctx, surveyRequest{Fleet: e.fleet, Current: true})
+	queues, err := e.survey(ctx, request)
 	if err != nil || len(queues.Paused) == 0 {
 		return nil, err
 	}
