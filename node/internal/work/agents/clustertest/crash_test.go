@@ -131,6 +131,21 @@ func expectCulprit(t *testing.T, c *nodetest.Cluster, id string) {
 	}
 }
 
+// awaitCompletedInAnyOrder applies the usual timeout to each completion, because suspects run one at a time, in any order.
+func awaitCompletedInAnyOrder(c *nodetest.Cluster, ids []string) {
+	c.T().Helper()
+	for open := slices.Clone(ids); len(open) > 0; {
+		c.Eventually("another task to complete", func() error {
+			before := len(open)
+			open = slices.DeleteFunc(open, func(id string) bool { return c.Task(id).State == "completed" })
+			if len(open) == before {
+				return fmt.Errorf("%d tasks have not completed; task %s is %s", before, open[0], c.Task(open[0]).State)
+			}
+			return nil
+		})
+	}
+}
+
 func TestOnlyThePoisonTaskFails(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow variation of another test")
@@ -168,9 +183,7 @@ func TestOnlyThePoisonTaskFails(t *testing.T) {
 				if x.sdk && !x.newIDs {
 					c.Advance(3 * time.Minute) // the leases of its former processes must expire
 				}
-				for _, id := range healthy {
-					c.AwaitState(id, "completed")
-				}
+				awaitCompletedInAnyOrder(c, healthy)
 				for _, id := range poison {
 					expectCulprit(t, c, id)
 				}
