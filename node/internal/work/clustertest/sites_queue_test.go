@@ -343,7 +343,8 @@ func TestLinkedPauseEndsWithItsLink(t *testing.T) {
 func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
 	for _, role := range []string{"the link's node", "the shard's leader"} {
 		t.Run(role, func(t *testing.T) {
-			runLinked(t, nodetest.Options{Shards: 1, DiskFaults: true}, func(t *testing.T, l *linked) {
+			wan := func(cfg *node.Config) { cfg.NetworkProfile = "wan" } // its long timeouts must not apply
+			runLinked(t, nodetest.Options{Shards: 1, DiskFaults: true, Config: wan}, func(t *testing.T, l *linked) {
 				w := l.down()
 				w.origin.Submit(w.spec(w.plain, "k"))
 				w.awaitCopy("k")
@@ -361,7 +362,10 @@ func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
 				lagging.StallLog(5 * time.Second)
 				admin := l.hub.ClientOf(current)
 				l.check(nodetest.Err(admin.Register(t.Context(), nodetest.Manifest("other", 0, "do:it")))) // blocks the log
-				l.check(nodetest.Err(admin.PauseTasks(t.Context(), api.Pause{FleetID: shop})))
+				// The request waits some seconds for the lagging node, although the pause is already committed.
+				paused := make(chan error, 1)
+				go func() { paused <- nodetest.Err(admin.PauseTasks(t.Context(), api.Pause{FleetID: shop})) }()
+				l.hub.Advance(200 * time.Millisecond)
 				compare := func(known api.LinkDigest) api.LinkState {
 					began := time.Now()
 					ref := api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}
@@ -378,10 +382,31 @@ func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
 					t.Errorf("the comparison replaces the link's pauses with %+v", state.Blocked)
 				}
 				l.hub.Advance(5 * time.Second)
+				l.check(<-paused)
 				if state := compare(known); len(state.Blocked) != 1 {
 					t.Errorf("after the lag, the comparison lists %+v as blocked, want the paused task", state.Blocked)
 				}
 			})
 		})
 	}
+}
+
+// The confirmation asks each shard in turn, so one time limit for all of them would never be met.
+func TestDistantNodesLiftALinkedPause(t *testing.T) {
+	runLinked(t, nodetest.Options{Shards: 8, Latency: 40 * time.Millisecond}, func(t *testing.T, l *linked) {
+		w := l.down()
+		w.origin.Submit(w.spec(w.plain, "k"))
+		w.awaitCopy("k")
+		l.check(l.stop())
+		site, err := l.site.Admin.LinkConnect(t.Context(), api.LinkConnect{LinkRef: api.LinkRef{Site: shop}, Inbound: []string{"count:*"}})
+		l.check(err)
+		l.check(nodetest.Err(l.hub.Admin.PauseTasks(t.Context(), api.Pause{Capability: "other:*"})))
+		l.hub.Advance(time.Second)
+		request := api.LinkCompare{LinkRef: api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}, Blocked: 7}
+		state, err := l.hub.Nodes[0].ClientWith(l.file.Token).LinkCompare(t.Context(), request)
+		l.check(err)
+		if state.BlockedDigest != 0 {
+			t.Errorf("the comparison has the digest %v of blocked tasks, want none", state.BlockedDigest)
+		}
+	})
 }

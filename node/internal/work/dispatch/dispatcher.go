@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/quorate/quorate/ledger/control"
 	"github.com/quorate/quorate/node/api"
@@ -20,7 +21,7 @@ import (
 )
 
 // SessionGrace is the time that an agent has to reconnect before it counts as lost.
-const SessionGrace = directory.SessionGrace
+const SessionGrace = time.Second
 
 // Sessions is the dispatcher's view of the agents' connections to this node.
 type Sessions interface {

@@ -65,7 +65,7 @@ func (e *end) survey(ctx context.Context, request surveyRequest) (survey, error)
 
 func (s *Service) surveyHere(ctx context.Context, table *lease.Table, agent string, q *surveyRequest) (linkLeases, error) {
 	if q.Current {
-		if err := s.r.AwaitControl(ctx); err != nil {
+		if err := s.awaitPauses(ctx); err != nil {
 			return linkLeases{}, err
 		}
 	}
@@ -166,14 +166,28 @@ func roomByCapability(held map[string]int) func(capability string) int {
 	}
 }
 
-// confirmTimeout limits how long a lagging node delays a comparison, and thus the link's cancellations and results.
-const confirmTimeout = 500 * time.Millisecond
+// lagTimeout limits how long a lagging node delays a comparison, and thus the link's cancellations and results.
+const lagTimeout = 500 * time.Millisecond
+
+// awaitPauses waits until this node knows of every acknowledged pause. Its timeout depends on the measured round trip
+// instead of the network profile, and its error is one that QueryLeader does not retry.
+func (s *Service) awaitPauses(ctx context.Context) error {
+	const roundTrips = 3 // to the control leader, from there to a quorum, and for the last commit to arrive
+	timeout := lagTimeout
+	if s.r.Peers != nil {
+		timeout += roundTrips * s.r.Peers.LongestRoundTrip()
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := s.r.AwaitControl(ctx); err != nil {
+		return problem.NotThereYet.Errorf("this node cannot confirm its pauses: %v", err)
+	}
+	return nil
+}
 
 // confirmedPausedTasks is pausedTasks after this node and the shards' leaders have caught up with the control shard.
 func (e *end) confirmedPausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
-	ctx, cancel := e.r.WithPeerTimeout(ctx, confirmTimeout)
-	defer cancel()
-	if err := e.r.AwaitControl(ctx); err != nil {
+	if err := e.awaitPauses(ctx); err != nil {
 		return nil, err
 	}
 	return e.pausedTasks(ctx, surveyRequest{Fleet: e.fleet, Current: true})
