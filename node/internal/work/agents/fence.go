@@ -25,7 +25,7 @@ import (
 // Each session therefore has a turn, a sequence number above any that the node has seen and at
 // least that of the resume token. The higher turn wins, and the higher raft ID breaks ties. The
 // winning node announces its session again, in case the other missed it. Turns are not kept
-// forever, so the newer session wins if the two are more than sessionCross apart.
+// forever, so the newer session wins if the two are more than directory.SessionCross apart.
 
 // resumeLead is the distance from a session's turn to that of its resume token. A late hello that fences the
 // session takes the turn in between, so it cannot also fence the resumed session on a node that hears of it later.
@@ -70,9 +70,7 @@ func (n *Agents) announceTo(id uint64, agent string, turn uint32) {
 	n.Peers.Notify(id, route.NotifySession, []byte(agent+"\x00"+strconv.FormatUint(uint64(turn), 10)))
 }
 
-const sessionCross = directory.SessionCross
-
-// sessionOrder keeps each agent's latest session turn for at least sessionCross.
+// sessionOrder keeps each agent's latest session turn for at least directory.SessionCross.
 type sessionOrder struct {
 	clock func() time.Time
 	mu    struct {
@@ -110,7 +108,7 @@ func (t *sessionOrder) next(agent string, least uint32) uint32 {
 
 // rotate discards old turns. Call with the lock held.
 func (t *sessionOrder) rotate() {
-	if now := t.clock(); t.mu.now == nil || now.Sub(t.mu.since) > sessionCross {
+	if now := t.clock(); t.mu.now == nil || now.Sub(t.mu.since) > directory.SessionCross {
 		t.mu.before, t.mu.now, t.mu.since = t.mu.now, map[string]uint32{}, now
 	}
 }
@@ -125,7 +123,7 @@ func (n *Agents) handleRemoteSession(from uint64, body string) {
 	stays, mine := false, uint32(0)
 	fenced := n.Sessions.moved(agent, n.NowMillis(), func(x *session) bool {
 		mine = x.turn
-		older := n.Cfg.Now().Sub(x.opened) > sessionCross || uint32(turn) > mine || uint32(turn) == mine && n.ID.RaftID < from
+		older := n.Cfg.Now().Sub(x.opened) > directory.SessionCross || uint32(turn) > mine || uint32(turn) == mine && n.ID.RaftID < from
 		stays = !older
 		return older
 	})
@@ -166,7 +164,8 @@ func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 	if _, err := n.directory.AwaitLocal(ctx, agent); err != nil {
 		return err
 	}
-	n.directory.EndSessions(agent)
+	n.cutHere(agent)
+	n.NotifyPeers(route.NotifyDisconnect, agent)
 	return nil
 }
 
@@ -174,14 +173,13 @@ func (n *Agents) Disconnect(ctx context.Context, agent string) error {
 func (n *Agents) cutHeard(_ uint64, body []byte) {
 	var agent string
 	if json.Unmarshal(body, &agent) == nil {
-		n.Sessions.Cut(agent)
+		n.cutHere(agent)
 	}
 }
 
-// Cut ends an agent's session on this node with an error that tells it to reconnect.
-func (s *sessions) Cut(agent string) {
-	if x := s.of(agent); x != nil {
-		s.dismiss(agent, x, problem.Disconnected.Errorf("agent %s was disconnected on purpose", agent))
+func (n *Agents) cutHere(agent string) {
+	if x := n.Sessions.of(agent); x != nil {
+		n.Sessions.dismiss(agent, x, problem.Disconnected.Errorf("agent %s was disconnected on purpose", agent))
 	}
 }
 

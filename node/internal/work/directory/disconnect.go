@@ -20,9 +20,6 @@ import (
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
-// SessionGrace is the time that an agent has to reconnect before it counts as lost.
-const SessionGrace = time.Second
-
 type goneRequest struct {
 	Agent   string `json:"agent"`
 	Age     int64  `json:"age_ms"` // how long ago the connection ended
@@ -63,7 +60,6 @@ type disconnectQueue struct {
 type disconnect struct {
 	goneRequest
 	receivedMillis int64
-	probed         bool // the leader has ended the agent's other session
 }
 
 // openedMillis returns when the session opened, by the leader's clock. Network delay makes the result late.
@@ -117,14 +113,13 @@ func (n *Directory) recordDisconnects(list []disconnect) {
 		if successor == hasSuccessor || !n.Tracker.ended(&q) {
 			continue
 		}
-		if successor == unclearSuccessor && !d.probed && !q.Silent {
-			n.probe(d)
-			continue
-		}
 		c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
-		if q.Silent || successor == unreachableSuccessor {
+		switch {
+		case q.Silent:
 			c.State, c.Reason = control.AgentUnresponsive, "connection timed out or was closed by a proxy; its leases remain valid until they expire"
-		} else if q.Stopped {
+		case successor == unreachableSuccessor:
+			c.State, c.Reason = control.AgentUnresponsive, "connected to a node that is unreachable; its leases remain valid until they expire"
+		case q.Stopped:
 			c.Reason = stoppedReason
 		}
 		cmds = append(cmds, c)
@@ -136,23 +131,6 @@ func (n *Directory) recordDisconnects(list []disconnect) {
 	if i := slices.IndexFunc(results, func(r route.CommandResult) bool { return r.Err != nil }); i >= 0 && !n.Closing() {
 		n.Cfg.Logger.Warn("failed to record lost agents; their leases will expire normally", "layer", "L3", "error", results[i].Err)
 	}
-}
-
-// probe ends an agent's sessions, and checks its disconnect again once a live agent must have reconnected.
-func (n *Directory) probe(d disconnect) {
-	d.probed = true
-	n.EndSessions(d.Agent)
-	n.Background(func() {
-		if route.Sleep(n.Ctx, SessionGrace+n.surveyTimeout()) {
-			n.disconnects.add(d)
-		}
-	})
-}
-
-// EndSessions ends an agent's session on any node, and tells the agent to reconnect.
-func (n *Directory) EndSessions(agent string) {
-	n.sessions.Cut(agent)
-	n.NotifyPeers(route.NotifyDisconnect, agent)
 }
 
 // livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are

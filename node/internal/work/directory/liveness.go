@@ -45,8 +45,6 @@ type Sessions interface {
 	// Age returns how long an agent's session has been open, if it has one.
 	Age(agent string) (age time.Duration, connected bool)
 	SendsKeepalives(agent string) bool
-	// Cut ends an agent's session with an error that tells it to reconnect.
-	Cut(agent string)
 }
 
 // FlushSeen sends the periodic liveness reports. holders lists the local agents that hold a valid lease. Only

@@ -4,11 +4,11 @@ package directory
 //
 //   - A newer session is a successor, so the agent is not lost.
 //   - An older one is not: its node may have missed the move, and must not hide the agent's exit.
-//   - The order is unclear if the two opened at about the same time, or if the closed one ended at once, because a node may
-//     handle a request that the agent has long given up. The leader then ends the other session too, and the agent is lost
-//     unless it reconnects.
 //   - If a node has announced a newer session but does not respond, the agent counts as silent and keeps its leases until
 //     they expire. Other nodes that do not respond are ignored.
+//
+// The order is that in which the nodes opened the sessions. A node that handles a request long after the agent has given it
+// up thus makes the live session look older, and the agent loses its leases.
 
 import (
 	"cmp"
@@ -18,9 +18,6 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
-
-// abandonedMillis is the duration below which a session counts as ended at once.
-const abandonedMillis = 1_000
 
 // surveyTimeout does not grow with the network profile, because a frozen node delays every disconnect by this time.
 func (n *Directory) surveyTimeout() time.Duration {
@@ -68,7 +65,6 @@ func (r *Tracker) lastAnnouncement(agent string) announcement {
 type sessionSurvey struct {
 	opened       map[string]int64  // when each agent's newest session opened, by the leader's clock
 	unresponsive map[uint64]string // the names of the nodes that did not respond, including those of older releases
-	delayMillis  int64             // the longest time that a report of a disconnect can have been in transit
 }
 
 func (n *Directory) surveySessions(list []disconnect) sessionSurvey {
@@ -85,7 +81,7 @@ func (n *Directory) surveySessions(list []disconnect) sessionSurvey {
 	defer cancel()
 	responses := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionAgesHere)
 	now := n.NowMillis()
-	s := sessionSurvey{opened: map[string]int64{}, unresponsive: map[uint64]string{}, delayMillis: n.PeerTimeout(route.AttemptTimeout).Milliseconds()}
+	s := sessionSurvey{opened: map[string]int64{}, unresponsive: map[uint64]string{}}
 	for _, m := range members {
 		ages, responded := responses[m.RaftID]
 		if !responded {
@@ -115,7 +111,6 @@ type succession int
 const (
 	noSuccessor          succession = iota
 	hasSuccessor                    // a newer session is open
-	unclearSuccessor                // another session is open, and may be newer
 	unreachableSuccessor            // a node that did not respond has announced a newer session
 )
 
@@ -131,8 +126,6 @@ func (s *sessionSurvey) successorOf(d *disconnect, last announcement) succession
 		return hasSuccessor
 	case unresponsive && node != d.Node && last.millis > d.openedMillis():
 		return unreachableSuccessor
-	case connected && (d.Lasted < abandonedMillis || opened > d.openedMillis()-s.delayMillis):
-		return unclearSuccessor
 	}
 	return noSuccessor
 }

@@ -4,10 +4,8 @@ package clustertest_test
 
 import (
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,14 +44,6 @@ func (a *movingAgent) connect(n *nodetest.Node) (closeSession func()) {
 }
 
 func (a *movingAgent) connectFrom(host *nodetest.Host, n *nodetest.Node) (closeSession func()) {
-	events := a.open(host, n)
-	return func() {
-		host.CloseConns()
-		events.Close()
-	}
-}
-
-func (a *movingAgent) open(host *nodetest.Host, n *nodetest.Node) (events io.ReadCloser) {
 	t := a.c.T()
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL+"/v1/agents/w/session", http.NoBody)
 	if err != nil {
@@ -64,7 +54,10 @@ func (a *movingAgent) open(host *nodetest.Host, n *nodetest.Node) (events io.Rea
 	if err != nil || response.StatusCode != http.StatusOK {
 		t.Fatalf("session: %v, %v; want status 200", response, err)
 	}
-	return response.Body
+	return func() {
+		host.CloseConns()
+		response.Body.Close()
+	}
 }
 
 // moveUnnoticed moves the session while the old node is unplugged. That node sees the close when it returns.
@@ -138,32 +131,16 @@ func TestNewLeaderEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	})
 }
 
-// An isolated node handles a request that the agent has given up, so the session that closes is the newer one. Only a
-// reconnection distinguishes this from a replacement that crashed at once, while its predecessor is frozen.
-func TestReconnectionDecidesAfterAnAbandonedSession(t *testing.T) {
-	for state, alive := range map[string]bool{api.AgentHealthy: true, api.AgentOffline: false} {
-		t.Run(state, func(t *testing.T) {
-			runMovingAgent(t, true, func(a *movingAgent) {
-				events := a.open(a.c.NewHost(), a.next)
-				defer events.Close()
-				a.c.Partition(a.old)
-				a.c.Advance(10 * time.Second)
-				a.connect(a.old)()
-				a.c.Advance(2 * time.Second)
-				a.c.Heal()
-				defer time.AfterFunc(10*time.Second, func() { events.Close() }).Stop()
-				if text, _ := io.ReadAll(events); !strings.Contains(string(text), `"disconnected"`) {
-					a.c.T().Fatalf("the session had the events %s, want an end with the code disconnected", text)
-				}
-				a.c.Advance(900 * time.Millisecond)
-				if alive {
-					defer a.connect(a.next)()
-				}
-				a.c.Advance(500 * time.Millisecond)
-				a.expect(state, alive)
-			})
-		})
-	}
+func TestStaleSessionDoesNotDelayAnImmediateExit(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		defer a.connect(a.old)()
+		a.c.Advance(6 * time.Second)
+		a.c.CutOneWay(a.next.Host, a.old.Host) // the old node misses the announcement
+		closeSession := a.connect(a.next)
+		closeSession()
+		a.c.Advance(1500 * time.Millisecond)
+		a.expect(api.AgentOffline, false)
+	})
 }
 
 // The isolated node sees the close at once, but its report waits for a leader.
