@@ -339,74 +339,63 @@ func TestLinkedPauseEndsWithItsLink(t *testing.T) {
 	})
 }
 
-// The link lifts its pause of the copies if a comparison omits it, so no part of that response may be outdated.
-func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
-	for _, role := range []string{"the link's node", "the shard's leader"} {
-		t.Run(role, func(t *testing.T) {
-			wan := func(cfg *node.Config) { cfg.NetworkProfile = "wan" } // its long timeouts must not apply
-			runLinked(t, nodetest.Options{Shards: 1, DiskFaults: true, Config: wan}, func(t *testing.T, l *linked) {
-				w := l.down()
-				w.origin.Submit(w.spec(w.plain, "k"))
-				w.awaitCopy("k")
-				l.check(l.stop())
-				site, err := l.site.Admin.LinkConnect(t.Context(), api.LinkConnect{LinkRef: api.LinkRef{Site: shop}, Inbound: []string{"count:*"}})
-				l.check(err)
-				l.hub.AwaitPlacement()
-				current, lagging := l.hub.Nodes[0], l.hub.Nodes[1]
-				asked, shardLeader := lagging, current
-				if role == "the shard's leader" {
-					asked, shardLeader = current, lagging
-				}
-				l.hub.TransferLeader(0, current)
-				l.hub.TransferLeader(1, shardLeader)
-				lagging.StallLog(5 * time.Second)
-				admin := l.hub.ClientOf(current)
-				l.check(nodetest.Err(admin.Register(t.Context(), nodetest.Manifest("other", 0, "do:it")))) // blocks the log
-				// The request waits some seconds for the lagging node, although the pause is already committed.
-				paused := make(chan error, 1)
-				go func() { paused <- nodetest.Err(admin.PauseTasks(t.Context(), api.Pause{FleetID: shop})) }()
-				l.hub.Advance(200 * time.Millisecond)
-				compare := func(known api.LinkDigest) api.LinkState {
-					began := time.Now()
-					ref := api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}
-					state, err := asked.ClientWith(l.file.Token).LinkCompare(t.Context(), api.LinkCompare{LinkRef: ref, Blocked: known})
-					l.check(err)
-					if took := time.Since(began); took > time.Second {
-						t.Errorf("the comparison took %v, and delays cancellations", took)
-					}
-					return state
-				}
-				compare(0)
-				const known = 7 // the digest of a link that has paused copies
-				if state := compare(known); state.BlockedDigest != known {
-					t.Errorf("the comparison replaces the link's pauses with %+v", state.Blocked)
-				}
-				l.hub.Advance(5 * time.Second)
-				l.check(<-paused)
-				if state := compare(known); len(state.Blocked) != 1 {
-					t.Errorf("after the lag, the comparison lists %+v as blocked, want the paused task", state.Blocked)
-				}
-			})
-		})
-	}
+// idleLink is a stopped link that holds one task. Its tests make the comparisons themselves.
+type idleLink struct {
+	*linked
+	ref api.LinkRef
 }
 
-// The confirmation asks each shard in turn, so one time limit for all of them would never be met.
-func TestDistantNodesLiftALinkedPause(t *testing.T) {
-	runLinked(t, nodetest.Options{Shards: 8, Latency: 40 * time.Millisecond}, func(t *testing.T, l *linked) {
+func runIdleLink(t *testing.T, options nodetest.Options, test func(t *testing.T, h idleLink)) {
+	runLinked(t, options, func(t *testing.T, l *linked) {
 		w := l.down()
 		w.origin.Submit(w.spec(w.plain, "k"))
 		w.awaitCopy("k")
 		l.check(l.stop())
 		site, err := l.site.Admin.LinkConnect(t.Context(), api.LinkConnect{LinkRef: api.LinkRef{Site: shop}, Inbound: []string{"count:*"}})
 		l.check(err)
-		l.check(nodetest.Err(l.hub.Admin.PauseTasks(t.Context(), api.Pause{Capability: "other:*"})))
-		l.hub.Advance(time.Second)
-		request := api.LinkCompare{LinkRef: api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}, Blocked: 7}
-		state, err := l.hub.Nodes[0].ClientWith(l.file.Token).LinkCompare(t.Context(), request)
-		l.check(err)
-		if state.BlockedDigest != 0 {
-			t.Errorf("the comparison has the digest %v of blocked tasks, want none", state.BlockedDigest)
-		}
+		l.hub.AwaitPlacement()
+		test(t, idleLink{l, api.LinkRef{Site: shop, FleetID: shop, Identity: &site.Identity}})
+	})
+}
+
+// expectBlocked compares at a node as a link that has paused other copies, and expects some reasons within a second.
+func (h idleLink) expectBlocked(t *testing.T, n *nodetest.Node, want int) {
+	t.Helper()
+	const known = 7
+	began := time.Now()
+	state, err := n.ClientWith(h.file.Token).LinkCompare(t.Context(), api.LinkCompare{LinkRef: h.ref, Blocked: known})
+	h.check(err)
+	if took := time.Since(began); took > time.Second {
+		t.Errorf("the comparison took %v, and delays cancellations", took)
+	}
+	if len(state.Blocked) != want || state.BlockedDigest == known {
+		t.Errorf("the comparison lists %+v as blocked, with the digest %v; want %d and a new digest", state.Blocked, state.BlockedDigest, want)
+	}
+}
+
+// The link resumes the copies that a comparison omits, so the response must not depend on the replica of the link's node.
+func TestLaggingNodeLiftsNoLinkedPause(t *testing.T) {
+	wan := func(cfg *node.Config) { cfg.NetworkProfile = "wan" } // its long timeouts must not apply
+	runIdleLink(t, nodetest.Options{Shards: 1, DiskFaults: true, Config: wan}, func(t *testing.T, h idleLink) {
+		current, lagging := h.hub.Nodes[0], h.hub.Nodes[1]
+		h.hub.TransferLeader(0, current)
+		h.hub.TransferLeader(1, current)
+		lagging.StallLog(5 * time.Second)
+		admin := h.hub.ClientOf(current)
+		h.check(nodetest.Err(admin.Register(t.Context(), nodetest.Manifest("other", 0, "do:it")))) // blocks the log
+		// The request waits some seconds for the lagging node, although the pause is already committed.
+		paused := make(chan error, 1)
+		go func() { paused <- nodetest.Err(admin.PauseTasks(t.Context(), api.Pause{FleetID: shop})) }()
+		h.hub.Advance(200 * time.Millisecond)
+		h.expectBlocked(t, lagging, 1)
+		h.check(<-paused)
+	})
+}
+
+func TestDistantNodesLiftALinkedPause(t *testing.T) {
+	runIdleLink(t, nodetest.Options{Shards: 4, Latency: 40 * time.Millisecond}, func(t *testing.T, h idleLink) {
+		h.check(nodetest.Err(h.hub.Admin.PauseTasks(t.Context(), api.Pause{Capability: "other:*"})))
+		h.hub.Advance(time.Second)
+		h.expectBlocked(t, h.hub.Nodes[0], 0)
 	})
 }

@@ -30,6 +30,7 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 	}
 	now := e.r.LedgerMillis()
 	e.confirmByComparison(&in, now)
+	e.holdsPauses = in.Blocked != 0
 	out, err := compare(ctx, in.Digest)
 	if !in.Carriers && e.hasFormat9() {
 		out.AsOfMillis = now
@@ -37,27 +38,15 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 	if e.hasFormat7() {
 		out.Format = int(e.r.FormatOf(spec.ControlShard))
 	}
-	out.BlockedDigest = digestOfBlocked(out.Blocked)
-	if err == nil && !in.Carriers && in.Blocked != 0 && out.BlockedDigest != in.Blocked {
-		// The link would resume copies, perhaps because a replica lags. Without confirmation, it keeps its pauses.
-		out.BlockedDigest = in.Blocked
-		if blocked, err := e.confirmedPausedTasks(ctx); err == nil {
-			out.Blocked, out.BlockedDigest = blocked, digestOfBlocked(blocked)
+	for _, b := range out.Blocked {
+		for _, id := range b.IDs {
+			out.BlockedDigest.Add(id+b.Reason, 0)
 		}
 	}
 	if out.BlockedDigest == in.Blocked {
 		out.Blocked = nil
 	}
 	return out, err
-}
-
-func digestOfBlocked(list []api.LinkBlocked) (digest api.LinkDigest) {
-	for _, b := range list {
-		for _, id := range b.IDs {
-			digest.Add(id+b.Reason, 0)
-		}
-	}
-	return digest
 }
 
 // compareHeld reads the leases first, so that it finds an effect that is cancelled in between.
@@ -69,7 +58,7 @@ func (e *end) compareHeld(ctx context.Context, known api.LinkDigest) (out api.Li
 	if out.Same = leases.Digest == known; !out.Same {
 		out.Running = leases.List
 	}
-	if out.Blocked, err = e.pausedTasks(ctx, surveyRequest{Fleet: e.fleet}); err != nil {
+	if out.Blocked, err = e.pausedTasks(ctx); err != nil {
 		return out, err
 	}
 	err = e.eachTask(ctx, api.TaskFilter{AgentID: e.agent, States: []string{ledger.StateUnknown.String()}, Brief: true}, func(t *api.Task) {

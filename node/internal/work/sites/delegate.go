@@ -96,7 +96,7 @@ func (e *end) leases(ctx context.Context, list bool) (all linkLeases, _ error) {
 	return all, nil
 }
 
-func (s *Service) leasesHere(ctx context.Context, q leasesRequest) (out linkLeases, _ error) {
+func (s *Service) leasesHere(_ context.Context, q leasesRequest) (out linkLeases, _ error) {
 	type held struct {
 		id    ledger.TaskID
 		epoch uint64
@@ -105,7 +105,7 @@ func (s *Service) leasesHere(ctx context.Context, q leasesRequest) (out linkLeas
 	var leases []held
 	table := s.r.LeaseTable(q.Shard)
 	if table != nil && q.Survey != nil {
-		return s.surveyHere(ctx, table, q.Agent, q.Survey)
+		return s.surveyHere(table, q.Agent, q.Survey)
 	}
 	known := table != nil && table.EachLease(q.Agent, func(task *task.Brief, epoch uint64) {
 		if !eligibility.IsCarrier(task.Capability) {

@@ -18,6 +18,7 @@ type end struct {
 	partBytes          int // from the request's max_kib; 0: the link reads no parts
 
 	stoppedMillis int64 // the time that this request confirms, or 0; see cancellations.go
+	holdsPauses   bool  // the link has paused tasks, and resumes those that this request does not list
 }
 
 func (s *Service) endOf(x *stored) *end {

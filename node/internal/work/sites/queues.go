@@ -34,7 +34,6 @@ const (
 type surveyRequest struct {
 	Fleet    string   `json:"fleet"`
 	Patterns []string `json:"patterns,omitempty"`
-	Current  bool     `json:"current,omitempty"` // the response must reflect every acknowledged pause
 }
 
 // survey describes a link's queues.
@@ -44,10 +43,10 @@ type survey struct {
 	Paused []string        `json:"paused,omitempty"` // held tasks
 }
 
-func (e *end) survey(ctx context.Context, request surveyRequest) (survey, error) {
+func (e *end) survey(ctx context.Context, patterns []string) (survey, error) {
 	all := survey{Ready: map[string]bool{}, Held: map[string]int{}}
 	for _, shard := range e.taskShards() {
-		q := leasesRequest{Shard: shard, Agent: e.agent, Survey: &request}
+		q := leasesRequest{Shard: shard, Agent: e.agent, Survey: &surveyRequest{e.fleet, withVerifiers(patterns)}}
 		some, err := route.QueryLeader(ctx, e.r, shard, route.MethodLinkLeases, q, e.leasesHere)
 		if err != nil {
 			return all, err
@@ -63,12 +62,7 @@ func (e *end) survey(ctx context.Context, request surveyRequest) (survey, error)
 	return all, nil
 }
 
-func (s *Service) surveyHere(ctx context.Context, table *lease.Table, agent string, q *surveyRequest) (linkLeases, error) {
-	if q.Current {
-		if err := s.awaitPauses(ctx); err != nil {
-			return linkLeases{}, err
-		}
-	}
+func (s *Service) surveyHere(table *lease.Table, agent string, q *surveyRequest) (linkLeases, error) {
 	out := survey{Ready: map[string]bool{}, Held: map[string]int{}}
 	if len(q.Patterns) > 0 {
 		table.EachWaiting(func(_, _ int64) bool { return s.fleets.HasTaskPauses() }, func(b *task.Brief, _ int) {
@@ -114,7 +108,7 @@ func (e *end) leaseOutbound(ctx context.Context, request api.LeaseRequest, perCa
 func (e *end) leaseWithRoom(ctx context.Context, request api.LeaseRequest) ([]api.Lease, error) {
 	untilReport, stop := e.reports.watch(ctx, e.site)
 	defer stop()
-	queues, err := e.survey(ctx, surveyRequest{Fleet: e.fleet, Patterns: withVerifiers(e.Outbound)})
+	queues, err := e.survey(ctx, e.Outbound)
 	if err != nil {
 		return nil, err
 	}
@@ -166,39 +160,29 @@ func roomByCapability(held map[string]int) func(capability string) int {
 	}
 }
 
-// lagTimeout limits how long a lagging node delays a comparison, and thus the link's cancellations and results.
+// lagTimeout limits how long a lagging node delays a comparison, and thus the link's cancellations and results. It does
+// not grow with the network profile, because a timeout costs only a survey.
 const lagTimeout = 500 * time.Millisecond
 
-// awaitPauses waits until this node knows of every acknowledged pause. Its timeout depends on the measured round trip
-// instead of the network profile, and its error is one that QueryLeader does not retry.
-func (s *Service) awaitPauses(ctx context.Context) error {
-	const roundTrips = 3 // to the control leader, from there to a quorum, and for the last commit to arrive
-	timeout := lagTimeout
-	if s.r.Peers != nil {
-		timeout += roundTrips * s.r.Peers.LongestRoundTrip()
+// mayHavePauses reports whether a comparison must ask the shards' leaders for paused tasks. A link that holds pauses may
+// have them from a node that is ahead of this one, so only a current replica shows that they have ended.
+func (e *end) mayHavePauses(ctx context.Context) bool {
+	if e.holdsPauses && !e.fleets.HasPauses() {
+		ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+		defer cancel()
+		if e.r.AwaitControl(ctx) != nil {
+			return true
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if err := s.r.AwaitControl(ctx); err != nil {
-		return problem.NotThereYet.Errorf("this node cannot confirm its pauses: %v", err)
-	}
-	return nil
-}
-
-// confirmedPausedTasks is pausedTasks after this node and the shards' leaders have caught up with the control shard.
-func (e *end) confirmedPausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
-	if err := e.awaitPauses(ctx); err != nil {
-		return nil, err
-	}
-	return e.pausedTasks(ctx, surveyRequest{Fleet: e.fleet, Current: true})
+	return e.fleets.HasPauses()
 }
 
 // pausedTasks returns the held tasks that a pause covers.
-func (e *end) pausedTasks(ctx context.Context, request surveyRequest) ([]api.LinkBlocked, error) {
-	if !e.fleets.HasPauses() || !e.hasFormat7() {
+func (e *end) pausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
+	if !e.hasFormat7() || !e.mayHavePauses(ctx) {
 		return nil, nil
 	}
-	queues, err := e.survey(ctx, request)
+	queues, err := e.survey(ctx, nil)
 	if err != nil || len(queues.Paused) == 0 {
 		return nil, err
 	}
@@ -245,7 +229,7 @@ func (e *end) blockedCopies(ctx context.Context, carriers carriersByKey) (list [
 	if !e.hasFormat7() {
 		return nil, nil
 	}
-	queues, err := e.survey(ctx, surveyRequest{Fleet: e.fleet, Patterns: withVerifiers(e.Inbound)})
+	queues, err := e.survey(ctx, e.Inbound)
 	if err != nil || len(queues.Ready) == 0 {
 		return nil, err
 	}
