@@ -27,7 +27,7 @@ func (b *brief) Receive() (*wire.SessionResponse, error) {
 	}
 	b.welcomed = false
 	m := &wire.SessionResponse{}
-	m.Welcome = &pb.Welcome{NodeId: "n"}
+	m.Welcome = &pb.Welcome{NodeId: "n", ResumeToken: "t"}
 	return m, nil
 }
 
@@ -52,6 +52,29 @@ func TestFencedByOwnDelayedHello(t *testing.T) {
 			})
 			if !errors.Is(err, fenced) || opened != len(sessions) {
 				t.Errorf("%s: %v after %d of %d sessions", name, err, opened, len(sessions))
+			}
+		})
+	}
+}
+
+// A stalled network or process can delay a hello beyond the node's timeout. On a path that has never carried a session, the
+// error more likely shows a proxy that buffers requests.
+func TestLateHelloEndsOnlyAWorkerThatNeverConnected(t *testing.T) {
+	lost, late := errors.New("connection lost"), api.Errorf(408, 2, "hello_missing", api.RetryNo, "no hello within 10s")
+	fenced := api.Errorf(409, 2, "session_fenced", api.RetryNo, "connected again")
+	for name, sessions := range map[string][]brief{
+		"never connected": {{false, late}},
+		"reconnecting":    {{true, lost}, {false, late}, {false, late}, {true, fenced}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			opened := 0
+			cfg := WorkConfig{Manifest: api.Manifest{AgentID: "a"}, Handler: func(context.Context, *Task) (any, error) { return nil, nil }}
+			err := WorkOver(t.Context(), cfg, func(context.Context) (Link, error) {
+				opened++
+				return &sessions[opened-1], nil
+			})
+			if want := sessions[len(sessions)-1].end; !errors.Is(err, want) || opened != len(sessions) {
+				t.Errorf("%s: got %v after %d sessions, want %v after %d", name, err, opened, want, len(sessions))
 			}
 		})
 	}

@@ -157,6 +157,7 @@ func (w *worker) run(ctx context.Context, r route) error {
 		case errors.As(err, &e) && e.Code == "message_too_large" && w.shrink(e):
 			continue // retry on the same node, which is healthy
 		case errors.As(err, &e) && e.Code == "session_fenced" && w.maybeSelfFenced():
+		case errors.As(err, &e) && e.Code == "hello_missing" && w.hasConnected(): // a stall delayed the hello
 		case errors.As(err, &e) && e.Code == "bad_resume_token": // the cluster was restored with a newer key
 			w.mu.Lock()
 			w.mu.token = ""

@@ -148,6 +148,13 @@ func (w *worker) welcome(st Link, cancel func()) (*wire.SessionResponse, error) 
 	return m, nil
 }
 
+// hasConnected reports whether a node has welcomed the worker before.
+func (w *worker) hasConnected() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.token != ""
+}
+
 // maxUnansweredHellos limits how many session_fenced errors the worker attributes to its own delayed hellos.
 // Without a limit, two processes with the same ID could keep fencing each other while nodes are
 // down.
