@@ -27,7 +27,7 @@ func (b *brief) Receive() (*wire.SessionResponse, error) {
 	}
 	b.welcomed = false
 	m := &wire.SessionResponse{}
-	m.Welcome = &pb.Welcome{NodeId: "n", ResumeToken: "t"}
+	m.Welcome = &pb.Welcome{NodeId: "n"}
 	return m, nil
 }
 
@@ -57,14 +57,16 @@ func TestFencedByOwnDelayedHello(t *testing.T) {
 	}
 }
 
-// A stalled network or process can delay a hello beyond the node's timeout. On a path that has never carried a session, the
-// error more likely shows a proxy that buffers requests.
-func TestLateHelloEndsOnlyAWorkerThatNeverConnected(t *testing.T) {
+// A stalled network or process can delay a hello beyond the node's timeout. If that repeats, or the path has never carried
+// a session, the error more likely shows a proxy that buffers requests.
+func TestWorkerSurvivesOneLateHello(t *testing.T) {
 	lost, late := errors.New("connection lost"), api.Errorf(408, 2, "hello_missing", api.RetryNo, "no hello within 10s")
-	fenced := api.Errorf(409, 2, "session_fenced", api.RetryNo, "connected again")
+	restored := api.Errorf(403, 2, "bad_resume_token", api.RetryNo, "unknown token")
 	for name, sessions := range map[string][]brief{
-		"never connected": {{false, late}},
-		"reconnecting":    {{true, lost}, {false, late}, {false, late}, {true, fenced}},
+		"never connected":    {{false, late}},
+		"twice in a row":     {{true, lost}, {false, late}, {false, late}},
+		"after each session": {{true, lost}, {false, late}, {true, lost}, {false, late}, {false, late}},
+		"after a restore":    {{true, lost}, {false, restored}, {false, late}, {false, late}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			opened := 0
@@ -73,8 +75,8 @@ func TestLateHelloEndsOnlyAWorkerThatNeverConnected(t *testing.T) {
 				opened++
 				return &sessions[opened-1], nil
 			})
-			if want := sessions[len(sessions)-1].end; !errors.Is(err, want) || opened != len(sessions) {
-				t.Errorf("%s: got %v after %d sessions, want %v after %d", name, err, opened, want, len(sessions))
+			if !errors.Is(err, late) || opened != len(sessions) {
+				t.Errorf("%s: got %v after %d sessions, want %v after %d", name, err, opened, late, len(sessions))
 			}
 		})
 	}

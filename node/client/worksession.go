@@ -109,6 +109,7 @@ func (w *worker) session(ctx context.Context, r route) error {
 	r.learn(first.Welcome.Nodes)
 	w.mu.Lock()
 	w.mu.token = first.Welcome.ResumeToken
+	w.mu.excusesLateHello = true
 	w.mu.Unlock()
 	w.skipForeign(first.Revoked)
 	var writer sync.WaitGroup
@@ -148,11 +149,14 @@ func (w *worker) welcome(st Link, cancel func()) (*wire.SessionResponse, error) 
 	return m, nil
 }
 
-// hasConnected reports whether a node has welcomed the worker before.
-func (w *worker) hasConnected() bool {
+// excuseLateHello reports whether the worker reconnects after a node has timed out its hello. It does so once after each
+// session, because a stall can delay a hello, whereas a proxy that buffers requests delays all of them.
+func (w *worker) excuseLateHello() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.mu.token != ""
+	excused := w.mu.excusesLateHello
+	w.mu.excusesLateHello = false
+	return excused
 }
 
 // maxUnansweredHellos limits how many session_fenced errors the worker attributes to its own delayed hellos.
