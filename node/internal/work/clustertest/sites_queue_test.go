@@ -399,3 +399,24 @@ func TestDistantNodesLiftALinkedPause(t *testing.T) {
 		h.expectBlocked(t, h.hub.Nodes[0], 0)
 	})
 }
+
+// The check that a node is current overlaps the comparison's other requests.
+func TestLinkedPauseDelaysNoDistantComparison(t *testing.T) {
+	const latency = 150 * time.Millisecond
+	wan := func(cfg *node.Config) { cfg.NetworkProfile = "wan" }
+	runIdleLink(t, nodetest.Options{Shards: 4, Latency: latency, Config: wan}, func(t *testing.T, h idleLink) {
+		for i, n := range h.hub.Nodes {
+			link := n.ClientWith(h.file.Token)
+			compare := func(blocked api.LinkDigest) time.Duration {
+				began := time.Now()
+				h.check(nodetest.Err(link.LinkCompare(t.Context(), api.LinkCompare{LinkRef: h.ref, Blocked: blocked})))
+				return time.Since(began)
+			}
+			compare(0) // opens the connection
+			plain := compare(0)
+			if paused := compare(7); paused > plain+latency {
+				t.Errorf("a comparison at node %d takes %v if the link holds a pause, and %v otherwise", i, paused, plain)
+			}
+		}
+	})
+}
