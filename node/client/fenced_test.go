@@ -56,28 +56,3 @@ func TestFencedByOwnDelayedHello(t *testing.T) {
 		})
 	}
 }
-
-// A stalled network or process can delay a hello beyond the node's timeout. If that repeats, or the path has never carried
-// a session, the error more likely shows a proxy that buffers requests.
-func TestWorkerSurvivesOneLateHello(t *testing.T) {
-	lost, late := errors.New("connection lost"), api.Errorf(408, 2, "hello_missing", api.RetryNo, "no hello within 10s")
-	restored := api.Errorf(403, 2, "bad_resume_token", api.RetryNo, "unknown token")
-	for name, sessions := range map[string][]brief{
-		"never connected":    {{false, late}},
-		"twice in a row":     {{true, lost}, {false, late}, {false, late}},
-		"after each session": {{true, lost}, {false, late}, {true, lost}, {false, late}, {false, late}},
-		"after a restore":    {{true, lost}, {false, restored}, {false, late}, {false, late}},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			opened := 0
-			cfg := WorkConfig{Manifest: api.Manifest{AgentID: "a"}, Handler: func(context.Context, *Task) (any, error) { return nil, nil }}
-			err := WorkOver(t.Context(), cfg, func(context.Context) (Link, error) {
-				opened++
-				return &sessions[opened-1], nil
-			})
-			if !errors.Is(err, late) || opened != len(sessions) {
-				t.Errorf("%s: got %v after %d sessions, want %v after %d", name, err, opened, late, len(sessions))
-			}
-		})
-	}
-}

@@ -69,7 +69,6 @@ type worker struct {
 		drained          bool // the drain was sent to the node
 		token            string
 		unansweredHellos int // unanswered hellos; see noteHello
-		excusesLateHello bool
 
 		limited map[*invocation]struct{} // running under a time limit
 		sweeper *time.Timer
@@ -158,7 +157,6 @@ func (w *worker) run(ctx context.Context, r route) error {
 		case errors.As(err, &e) && e.Code == "message_too_large" && w.shrink(e):
 			continue // retry on the same node, which is healthy
 		case errors.As(err, &e) && e.Code == "session_fenced" && w.maybeSelfFenced():
-		case errors.As(err, &e) && e.Code == "hello_missing" && w.excuseLateHello():
 		case errors.As(err, &e) && e.Code == "bad_resume_token": // the cluster was restored with a newer key
 			w.mu.Lock()
 			w.mu.token = ""

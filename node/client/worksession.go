@@ -109,7 +109,6 @@ func (w *worker) session(ctx context.Context, r route) error {
 	r.learn(first.Welcome.Nodes)
 	w.mu.Lock()
 	w.mu.token = first.Welcome.ResumeToken
-	w.mu.excusesLateHello = true
 	w.mu.Unlock()
 	w.skipForeign(first.Revoked)
 	var writer sync.WaitGroup
@@ -147,16 +146,6 @@ func (w *worker) welcome(st Link, cancel func()) (*wire.SessionResponse, error) 
 		return nil, api.Errorf(502, 2, "unexpected_answer", api.RetryNo, "the session did not begin with a welcome message")
 	}
 	return m, nil
-}
-
-// excuseLateHello reports whether the worker reconnects after a node has timed out its hello. It does so once after each
-// session, because a stall can delay a hello, whereas a proxy that buffers requests delays all of them.
-func (w *worker) excuseLateHello() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	excused := w.mu.excusesLateHello
-	w.mu.excusesLateHello = false
-	return excused
 }
 
 // maxUnansweredHellos limits how many session_fenced errors the worker attributes to its own delayed hellos.

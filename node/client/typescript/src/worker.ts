@@ -184,13 +184,11 @@ export class Worker {
     const given = this.o.urls;
     let urls = (this.renewer.urls = [...given]); // and what the last welcome told: nodes come and go
     let url = urls[0], token = "", pause = 0;
-    let excusesLateHello = false; // once after each session: a stall delays one hello, and a buffering proxy all of them
     for (let tried = 1; !this.over(); tried++) {
       const began = Date.now();
       try {
         await this.session(url, token, (nodes, t) => {
           token = t;
-          excusesLateHello = true;
           this.o.token.accepted();
           this.renewer.preferred = url;
           if (nodes.length === 0) return;
@@ -204,7 +202,6 @@ export class Worker {
         const problem = e instanceof ConnectError ? e.findDetails(ProblemSchema)[0] : undefined;
         if (problem?.code === "message_too_large" && this.shrink(problem.detail)) this.o.log(`a result was cut: ${problem.detail}`);
         else if (problem?.code === "session_fenced" && this.unwelcomed > 0) this.unwelcomed--;
-        else if (problem?.code === "hello_missing" && excusesLateHello) excusesLateHello = false;
         else if (problem?.code === "bad_resume_token") token = ""; // the cluster was restored with a newer key
         else if (problem?.code === "token_refused" && this.o.token.refused()) this.o.log("the token was refused; reading its file again");
         else if (problem?.retry === "no") throw new QuorateError(problem.layer, problem.code, problem.retry, problem.detail, problem.hint);
