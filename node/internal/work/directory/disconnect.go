@@ -4,12 +4,11 @@ package directory
 // agent has moved, and sees the old connection close when it returns. The agent's latest contact cannot reveal that,
 // because keepalives are seconds apart.
 //
-// The control leader therefore ignores the end of a session that has a successor (successor.go). It queues the
-// disconnects and checks them together, so the exit of a whole fleet costs few requests.
+// The control leader therefore ignores the end of a session that has a successor (successor.go). It looks for one only
+// if another node has announced a later session, so an ordinary exit waits for no other node.
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -50,7 +49,8 @@ func (n *Directory) ReportLost(id string, ended int64, lasted time.Duration, sil
 	}
 }
 
-// disconnectQueue holds the disconnects that the control leader has yet to check.
+// disconnectQueue holds the disconnects that may have a successor. The control leader checks them together, so a fleet
+// that has left a node costs few requests.
 type disconnectQueue struct {
 	wake chan struct{} // capacity 1
 	mu   sync.Mutex
@@ -60,6 +60,7 @@ type disconnectQueue struct {
 type disconnect struct {
 	goneRequest
 	receivedMillis int64
+	announcer      uint64 // the node that has announced a later session
 }
 
 // openedMillis returns when the session opened, by the leader's clock. Network delay makes the result late.
@@ -79,13 +80,17 @@ func (q *disconnectQueue) take() (list []disconnect) {
 	return list
 }
 
-// goneHere queues an agent's disconnect on the control leader. It does not wait for the result, because thousands of
+// goneHere handles an agent's disconnect on the control leader. It does not wait for a queued one, because thousands of
 // waiting requests would exhaust their node's limit.
-func (n *Directory) goneHere(_ context.Context, q goneRequest) (struct{}, error) {
+func (n *Directory) goneHere(ctx context.Context, q goneRequest) (struct{}, error) {
 	if leader, _ := n.Leaders.Of(spec.ControlShard); leader != n.ID.RaftID {
 		return struct{}{}, problem.ErrNotLeader
 	}
-	n.disconnects.add(disconnect{goneRequest: q, receivedMillis: n.NowMillis()})
+	d := disconnect{goneRequest: q, receivedMillis: n.NowMillis()}
+	if d.announcer = n.laterAnnouncer(&d); d.announcer == 0 {
+		return struct{}{}, n.recordDisconnects(ctx, []disconnect{d})
+	}
+	n.disconnects.add(d)
 	return struct{}{}, nil
 }
 
@@ -95,42 +100,40 @@ func (n *Directory) disconnectLoop() {
 		case <-n.Ctx.Done():
 			return
 		case <-n.disconnects.wake:
-			if list := n.disconnects.take(); len(list) > 0 {
-				n.recordDisconnects(list)
+			err := n.recordDisconnects(n.Ctx, n.withoutSuccessors(n.disconnects.take()))
+			if err != nil && !n.Closing() {
+				n.Cfg.Logger.Warn("failed to record lost agents; their leases will expire normally", "layer", "L3", "error", err)
 			}
 		}
 	}
 }
 
-// recordDisconnects changes the state of the agents that have not moved to another session or been seen since.
-func (n *Directory) recordDisconnects(list []disconnect) {
-	survey := n.surveySessions(list)
+// recordDisconnects changes the state of the agents that have not been seen since their disconnects.
+func (n *Directory) recordDisconnects(ctx context.Context, list []disconnect) error {
 	var cmds []ledger.Command
 	for _, d := range list {
-		successor := survey.successorOf(&d, n.Tracker.lastAnnouncement(d.Agent))
 		q := d.goneRequest
 		q.Age += n.NowMillis() - d.receivedMillis
-		if successor == hasSuccessor || !n.Tracker.ended(&q) {
+		if !n.Tracker.ended(&q) {
 			continue
 		}
 		c := &control.AgentState{ID: q.Agent, State: control.AgentOffline, Reason: "connection lost"}
-		switch {
-		case q.Silent:
+		if q.Silent {
 			c.State, c.Reason = control.AgentUnresponsive, "connection timed out or was closed by a proxy; its leases remain valid until they expire"
-		case successor == unreachableSuccessor:
-			c.State, c.Reason = control.AgentUnresponsive, "connected to a node that is unreachable; its leases remain valid until they expire"
-		case q.Stopped:
+		} else if q.Stopped {
 			c.Reason = stoppedReason
 		}
 		cmds = append(cmds, c)
 	}
 	if len(cmds) == 0 {
-		return
+		return nil
 	}
-	results := n.DoLocal(n.Ctx, spec.ControlShard, cmds)
-	if i := slices.IndexFunc(results, func(r route.CommandResult) bool { return r.Err != nil }); i >= 0 && !n.Closing() {
-		n.Cfg.Logger.Warn("failed to record lost agents; their leases will expire normally", "layer", "L3", "error", results[i].Err)
+	for _, result := range n.DoLocal(ctx, spec.ControlShard, cmds) {
+		if result.Err != nil {
+			return result.Err
+		}
 	}
+	return nil
 }
 
 // livenessSlackMs is the tolerance for comparing a liveness report with a disconnect. Both are

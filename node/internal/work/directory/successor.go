@@ -1,11 +1,9 @@
 package directory
 
-// Before it records a disconnect, the control leader asks every node for the agent's other sessions.
+// A closed session has a successor if another node has announced a later session, and confirms that a newer one is still
+// open. The announcement alone proves nothing: it may have arrived late, or its node may have failed since.
 //
-//   - A newer session is a successor, so the agent is not lost.
-//   - An older one is not: its node may have missed the move, and must not hide the agent's exit.
-//   - If a node has announced a newer session but does not respond, the agent counts as silent and keeps its leases until
-//     they expire. Other nodes that do not respond are ignored.
+// Without both, the agent is lost. That includes a live agent whose announcement the control leader has missed.
 //
 // The order is that in which the nodes opened the sessions. A node that handles a request long after the agent has given it
 // up thus makes the live session look older, and the agent loses its leases.
@@ -13,13 +11,14 @@ package directory
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/route"
 )
 
-// surveyTimeout does not grow with the network profile, because a frozen node delays every disconnect by this time.
+// surveyTimeout does not grow with the network profile, because a frozen announcer delays the queue by this time.
 func (n *Directory) surveyTimeout() time.Duration {
 	const processing = 100 * time.Millisecond
 	if n.Peers == nil {
@@ -61,37 +60,36 @@ func (r *Tracker) lastAnnouncement(agent string) announcement {
 	return r.mu.moves[agent]
 }
 
-// sessionSurvey holds the nodes' responses about some agents.
-type sessionSurvey struct {
-	opened       map[string]int64  // when each agent's newest session opened, by the leader's clock
-	unresponsive map[uint64]string // the names of the nodes that did not respond, including those of older releases
+// laterAnnouncer returns the other node that has announced a session since the closed one opened, or 0.
+func (n *Directory) laterAnnouncer(d *disconnect) uint64 {
+	if d.Lasted == 0 { // a node of an older release does not say when the session opened
+		return 0
+	}
+	last := n.Tracker.lastAnnouncement(d.Agent)
+	if last.millis <= d.openedMillis() || n.NodeName(last.node) == d.Node {
+		return 0
+	}
+	return last.node
 }
 
-func (n *Directory) surveySessions(list []disconnect) sessionSurvey {
-	agents := make([]string, len(list))
-	for i := range list {
-		agents[i] = list[i].Agent
-	}
-	members := n.Members()
-	nodes := make([]uint64, len(members))
-	for i, m := range members {
-		nodes[i] = m.RaftID
+// withoutSuccessors asks the announcers for the agents' sessions, and removes the disconnects that have a successor.
+func (n *Directory) withoutSuccessors(list []disconnect) []disconnect {
+	var agents []string
+	var nodes []uint64
+	for _, d := range list {
+		agents = append(agents, d.Agent)
+		if !slices.Contains(nodes, d.announcer) {
+			nodes = append(nodes, d.announcer)
+		}
 	}
 	ctx, cancel := context.WithTimeout(n.Ctx, n.surveyTimeout())
 	defer cancel()
-	responses := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionAgesHere)
+	ages := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionAgesHere)
 	now := n.NowMillis()
-	s := sessionSurvey{opened: map[string]int64{}, unresponsive: map[uint64]string{}}
-	for _, m := range members {
-		ages, responded := responses[m.RaftID]
-		if !responded {
-			s.unresponsive[m.RaftID] = m.NodeID
-		}
-		for agent, age := range ages {
-			s.opened[agent] = max(s.opened[agent], now-age)
-		}
-	}
-	return s
+	return slices.DeleteFunc(list, func(d disconnect) bool {
+		age, connected := ages[d.announcer][d.Agent]
+		return connected && now-age > d.openedMillis()
+	})
 }
 
 // sessionAgesHere returns the ages, in milliseconds, of the agents' sessions on this node.
@@ -103,29 +101,4 @@ func (n *Directory) sessionAgesHere(_ context.Context, agents []string) (map[str
 		}
 	}
 	return ages, nil
-}
-
-// succession says whether another session has replaced a closed one.
-type succession int
-
-const (
-	noSuccessor          succession = iota
-	hasSuccessor                    // a newer session is open
-	unreachableSuccessor            // a node that did not respond has announced a newer session
-)
-
-// successorOf judges a disconnect, given the agent's last announcement.
-func (s *sessionSurvey) successorOf(d *disconnect, last announcement) succession {
-	if d.Lasted == 0 { // a node of an older release does not say when the session opened
-		return noSuccessor
-	}
-	opened, connected := s.opened[d.Agent]
-	node, unresponsive := s.unresponsive[last.node]
-	switch {
-	case connected && opened > d.openedMillis():
-		return hasSuccessor
-	case unresponsive && node != d.Node && last.millis > d.openedMillis():
-		return unreachableSuccessor
-	}
-	return noSuccessor
 }

@@ -113,7 +113,7 @@ func TestReturningNodeEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	}
 }
 
-// The close can arrive long after the node's return, because TCP backs off. The node may lead by then.
+// The close can arrive long after the node's return, because TCP backs off. Another node may lead by then.
 func TestNewLeaderEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	runMovingAgent(t, true, func(a *movingAgent) {
 		closeOld := a.connect(a.old)
@@ -123,7 +123,7 @@ func TestNewLeaderEndsNoLeaseOfAMovedAgent(t *testing.T) {
 		a.c.Advance(time.Second)
 		a.c.Heal()
 		a.c.Advance(5 * time.Second)
-		a.c.TransferLeader(0, a.old)
+		a.c.TransferLeader(0, a.next)
 		a.c.Advance(100 * time.Millisecond)
 		closeOld()
 		a.c.Advance(3 * time.Second)
@@ -159,18 +159,16 @@ func TestDelayedReportEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	})
 }
 
-func TestMovedAgentOfAnUnreachableNodeKeepsItsLease(t *testing.T) {
-	for _, keepalives := range []bool{true, false} {
-		t.Run(fmt.Sprint("keepalives ", keepalives), func(t *testing.T) {
-			runMovingAgent(t, keepalives, func(a *movingAgent) {
-				defer a.moveUnnoticed()()
-				a.next.Host.Unplug()
-				a.old.Host.Plug()
-				a.c.Advance(6 * time.Second)
-				a.expect(api.AgentUnresponsive, true)
-			})
-		})
-	}
+// An announcement alone does not show that the agent is alive.
+func TestExitWithTheNewNodeEndsTheLease(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		closeSession := a.moveUnnoticed()
+		a.next.Kill()
+		closeSession()
+		a.old.Host.Plug()
+		a.c.Advance(6 * time.Second)
+		a.expect(api.AgentOffline, false)
+	})
 }
 
 func TestStalledNodeDoesNotDelayAnExit(t *testing.T) {
@@ -182,7 +180,7 @@ func TestStalledNodeDoesNotDelayAnExit(t *testing.T) {
 				closeSession()
 				a.c.Advance(900 * time.Millisecond)
 				a.old.Host.Unplug()
-				a.c.Advance(300 * time.Millisecond)
+				a.c.Advance(130 * time.Millisecond)
 				a.expect(api.AgentOffline, false)
 			})
 		})
