@@ -316,6 +316,7 @@ type LinkCompare struct {
 	Blocked  LinkDigest `json:"blocked,omitempty" doc:"The blocked_digest that the link knows"`
 
 	StoppedMillis *int64 `json:"stopped_ms,omitempty" doc:"The as_of_ms of an earlier comparison, after which the link has stopped the copies of all cancelled tasks; 0 if there is none. If it is omitted, retention takes this comparison as that confirmation. Needs format 9"`
+	PausesMillis  int64  `json:"pauses_ms,omitempty" doc:"The pauses_ms of the previous comparison"`
 }
 
 // LinkState is the response to a [LinkCompare].
@@ -333,7 +334,8 @@ type LinkState struct {
 	BlockedDigest LinkDigest    `json:"blocked_digest,omitempty"`
 	HasPaused     bool          `json:"has_paused,omitempty" doc:"The link has paused copies in this cluster"`
 
-	AsOfMillis int64 `json:"as_of_ms,omitempty" doc:"The cluster's time before it read the held tasks, from format 9"`
+	AsOfMillis   int64 `json:"as_of_ms,omitempty" doc:"The cluster's time before it read the held tasks, from format 9"`
+	PausesMillis int64 `json:"pauses_ms,omitempty" doc:"When the pauses last changed, if they cover a held task; from format 9"`
 }
 
 // LinkBlocked lists held tasks that are paused, or carriers whose ready copies cannot start.

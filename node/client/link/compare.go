@@ -51,7 +51,8 @@ func (d *direction) compare(ctx context.Context) error {
 	if err := d.closeReported(ctx); err != nil { // or the receiver would list them
 		return err
 	}
-	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest, StoppedMillis: d.stoppedMillis})
+	origin, err := d.origin.compare(ctx, api.LinkCompare{Digest: d.leaseDigest(), Blocked: d.atOrigin.digest,
+		StoppedMillis: d.stoppedMillis, PausesMillis: d.atOrigin.pausesMillis})
 	if err != nil {
 		return err
 	}

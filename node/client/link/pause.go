@@ -16,12 +16,15 @@ type clusterView struct {
 	format  int
 	blocked map[string]string // reasons, by held task at the origin and by carrier at the receiver
 	digest  api.LinkDigest    // of blocked
+
+	pausesMillis int64 // shows a node of the origin whether it lags behind the one that reported the pauses
 }
 
 func (v *clusterView) isCurrent() bool { return v.format >= queueFormat }
 
 func (v *clusterView) update(state *api.LinkState) {
 	v.format = state.Format
+	v.pausesMillis = state.PausesMillis
 	if state.BlockedDigest == v.digest {
 		return
 	}

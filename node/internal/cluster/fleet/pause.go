@@ -66,6 +66,7 @@ func (s *Service) reloadPauses() {
 			fn()
 		}
 	}
+	s.r.Control.View(func(c *control.Control) { s.pausesMillis.Store(c.NowMillis()) })
 }
 
 func pauseOf(item resource.Item[storedPause]) api.Pause {
@@ -79,6 +80,10 @@ func (s *Service) WatchPauses(fn func()) { s.pauseWatchers = append(s.pauseWatch
 
 // HasPauses reports whether PauseOf can return a pause.
 func (s *Service) HasPauses() bool { return s.paused.Load() != nil }
+
+// PausesMillis returns the ledger time at which the local replica last changed or loaded its pauses. A later call of
+// HasPauses reflects all changes up to that time.
+func (s *Service) PausesMillis() int64 { return s.pausesMillis.Load() }
 
 // HasTaskPauses reports whether tasks with the same fleet and capability can differ in their pauses.
 func (s *Service) HasTaskPauses() bool {

@@ -29,6 +29,7 @@ type Service struct {
 		pauses  []resource.Item[storedPause]
 	}
 	paused              atomic.Pointer[pauses] // nil if there is none
+	pausesMillis        atomic.Int64           // stored after paused
 	clusterPauseIndexed atomic.Bool            // the watchers have seen the cluster pause
 	pauseWatchers       []func()
 	separateAdmins      atomic.Bool

@@ -9,7 +9,6 @@ import (
 
 	"github.com/quorate/quorate/ledger"
 	"github.com/quorate/quorate/node/api"
-	"github.com/quorate/quorate/node/internal/contain"
 	"github.com/quorate/quorate/node/internal/spec"
 )
 
@@ -31,10 +30,13 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 	}
 	now := e.r.LedgerMillis()
 	e.confirmByComparison(&in, now)
-	e.holdsPauses = in.Blocked != 0
+	e.pausesMillis = in.PausesMillis
 	out, err := compare(ctx, in.Digest)
 	if !in.Carriers && e.hasFormat9() {
 		out.AsOfMillis = now
+		if len(out.Blocked) > 0 {
+			out.PausesMillis = max(in.PausesMillis, e.fleets.PausesMillis())
+		}
 	}
 	if e.hasFormat7() {
 		out.Format = int(e.r.FormatOf(spec.ControlShard))
@@ -52,21 +54,15 @@ func (s *Service) Compare(ctx context.Context, in api.LinkCompare) (api.LinkStat
 
 // compareHeld reads the leases first, so that it finds an effect that is cancelled in between.
 func (e *end) compareHeld(ctx context.Context, known api.LinkDigest) (out api.LinkState, _ error) {
-	var mayHavePauses bool
-	var check contain.Group // overlaps the requests for the leases, because both can take several round trips
-	check.Go(func() { mayHavePauses = e.mayHavePauses(ctx) })
 	leases, err := e.leases(ctx, true)
-	check.Wait()
 	if err != nil {
 		return out, err
 	}
 	if out.Same = leases.Digest == known; !out.Same {
 		out.Running = leases.List
 	}
-	if e.hasFormat7() && (mayHavePauses || e.fleets.HasPauses()) {
-		if out.Blocked, err = e.pausedTasks(ctx); err != nil {
-			return out, err
-		}
+	if out.Blocked, err = e.pausedTasks(ctx); err != nil {
+		return out, err
 	}
 	err = e.eachTask(ctx, api.TaskFilter{AgentID: e.agent, States: []string{ledger.StateUnknown.String()}, Brief: true}, func(t *api.Task) {
 		if e.awaits(t) && !t.AwaitsLink { // the list omits the mark

@@ -18,7 +18,7 @@ type end struct {
 	partBytes          int // from the request's max_kib; 0: the link reads no parts
 
 	stoppedMillis int64 // the time that this request confirms, or 0; see cancellations.go
-	holdsPauses   bool  // the link has paused tasks, and resumes those that this request does not list
+	pausesMillis  int64 // the time of the pauses that the link holds, or 0
 }
 
 func (s *Service) endOf(x *stored) *end {

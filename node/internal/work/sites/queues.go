@@ -160,31 +160,13 @@ func roomByCapability(held map[string]int) func(capability string) int {
 	}
 }
 
-// lagTimeout limits how long a lagging node delays a comparison, and thus the link's cancellations and results. It does
-// not grow with the network profile, because a timeout costs only a survey.
-func (e *end) lagTimeout() time.Duration {
-	const processing, barrierTrips = 500 * time.Millisecond, 2
-	if e.r.Peers == nil {
-		return processing
-	}
-	return processing + barrierTrips*e.r.Peers.LongestRoundTrip()
-}
-
-// mayHavePauses reports whether a comparison must ask the shards' leaders for paused tasks. A link that holds pauses may
-// have them from a node that is ahead of this one, so only a current replica shows that they have ended.
-func (e *end) mayHavePauses(ctx context.Context) bool {
-	if e.holdsPauses && !e.fleets.HasPauses() {
-		ctx, cancel := context.WithTimeout(ctx, e.lagTimeout())
-		defer cancel()
-		if e.r.AwaitControl(ctx) != nil {
-			return true
-		}
-	}
-	return e.fleets.HasPauses()
-}
-
-// pausedTasks returns the held tasks that a pause covers.
+// pausedTasks returns the held tasks that a pause covers. The link resumes all others, so a node that has yet to apply
+// the link's pauses asks the shards' leaders too.
 func (e *end) pausedTasks(ctx context.Context) ([]api.LinkBlocked, error) {
+	current := e.fleets.PausesMillis() >= e.pausesMillis
+	if current && !e.fleets.HasPauses() || !e.hasFormat7() {
+		return nil, nil
+	}
 	queues, err := e.survey(ctx, nil)
 	if err != nil || len(queues.Paused) == 0 {
 		return nil, err
