@@ -98,7 +98,7 @@ func (c *Client) session(ctx, agentLife context.Context, at *endpoint, id string
 }
 
 func (c *Client) readSession(ctx context.Context, at *endpoint, id string, body []byte, on func(api.SessionEvent)) error {
-	req, err := c.request(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body, api.KeepalivesHeader, "true")
+	req, err := c.request(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body, api.KeepalivesHeader, "true", api.ProcessHeader, c.process)
 	if err != nil {
 		return err
 	}

@@ -100,8 +100,8 @@ func (s *server) session(w http.ResponseWriter, r *http.Request) error {
 	rc := http.NewResponseController(w)
 	out := json.NewEncoder(w)
 	begun := false
-	keepalives := r.Header.Get(api.KeepalivesHeader) == "true"
-	_, err = agents.SessionOp.Call(r.Context(), s.table, agents.SessionInput{AgentID: r.PathValue("id"), Held: in.Held, Keepalives: keepalives, Send: func(ev api.SessionEvent) error {
+	keepalives, process := r.Header.Get(api.KeepalivesHeader) == "true", r.Header.Get(api.ProcessHeader)
+	_, err = agents.SessionOp.Call(r.Context(), s.table, agents.SessionInput{AgentID: r.PathValue("id"), Held: in.Held, Keepalives: keepalives, Process: process, Send: func(ev api.SessionEvent) error {
 		if !begun {
 			begun = true
 			w.Header().Set("Content-Type", "application/x-ndjson")

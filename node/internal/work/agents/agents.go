@@ -9,6 +9,7 @@ import (
 	"github.com/quorate/quorate/node/internal/cluster/lease"
 	"github.com/quorate/quorate/node/internal/cluster/liveness"
 	"github.com/quorate/quorate/node/internal/problem"
+	"github.com/quorate/quorate/node/internal/work/directory"
 	"github.com/quorate/quorate/node/internal/work/dispatch"
 )
 
@@ -82,6 +83,7 @@ func (n *Agents) Session(ctx context.Context, in SessionInput) error {
 	turn := n.Turns.next(id, 0)
 	s := n.Sessions.open(id, turn)
 	s.keepalives.Store(in.Keepalives)
+	s.process.Store(directory.ProcessOf(in.Process))
 	defer n.sessionEnded(ctx, id, s, liveness.From(ctx))
 	n.announceSession(id, turn)
 	if err := send(api.SessionEvent{Type: "hello"}); err != nil {
@@ -144,7 +146,7 @@ func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *
 		return
 	}
 	ended := n.NowMillis()
-	lasted := n.Cfg.Now().Sub(s.opened)
+	closed := s.describe(n.Cfg.Now())
 	n.Background(func() {
 		t := time.NewTimer(dispatch.SessionGrace)
 		defer t.Stop()
@@ -160,6 +162,6 @@ func (n *Agents) sessionEnded(ctx context.Context, id string, s *session, conn *
 		if elsewhere := n.Sessions.back(id); elsewhere || n.Sessions.Connected(id) {
 			return
 		}
-		n.directory.ReportLost(id, ended, lasted, silent, drained)
+		n.directory.ReportLost(id, ended, closed, silent, drained)
 	})
 }

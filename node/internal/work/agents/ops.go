@@ -60,7 +60,8 @@ type SessionInput struct {
 	Held    []api.Held
 	Send    func(api.SessionEvent) error
 
-	Keepalives bool // see api.KeepalivesHeader
+	Keepalives bool   // see api.KeepalivesHeader
+	Process    string // see api.ProcessHeader
 }
 
 // Operations on leases.

@@ -32,9 +32,10 @@ type session struct {
 	opened     time.Time
 	stream     *dispatch.Stream // nil unless it is a work session, whose leases the node renews
 	turn       uint32
-	reconciled atomic.Bool // this node has recorded or revoked every lease that the agent listed
-	keepalives atomic.Bool // the client has promised to send keepalives
-	draining   atomic.Bool // the agent has announced that it is stopping
+	reconciled atomic.Bool   // this node has recorded or revoked every lease that the agent listed
+	process    atomic.Uint64 // see directory.ProcessOf
+	keepalives atomic.Bool   // the client has promised to send keepalives
+	draining   atomic.Bool   // the agent has announced that it is stopping
 
 	// Liveness reporting, guarded by the lock of sessions.
 	serial    uint64 // spreads the sessions over the ticks
@@ -147,13 +148,17 @@ func (s *sessions) Connected(id string) bool {
 	return s.mu.of[id] != nil
 }
 
-// Age returns how long an agent's session on this node has been open, if it has one.
-func (s *sessions) Age(id string) (age time.Duration, connected bool) {
+// Describe implements [directory.Sessions].
+func (s *sessions) Describe(id string) (info directory.SessionInfo, connected bool) {
 	x := s.of(id)
 	if x == nil {
-		return 0, false
+		return info, false
 	}
-	return s.clock().Sub(x.opened), true
+	return x.describe(s.clock()), true
+}
+
+func (x *session) describe(now time.Time) directory.SessionInfo {
+	return directory.SessionInfo{AgeMillis: now.Sub(x.opened).Milliseconds(), Process: x.process.Load()}
 }
 
 // SendsKeepalives reports whether an agent has a session whose client has promised keepalives.

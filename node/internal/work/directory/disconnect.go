@@ -24,7 +24,8 @@ type goneRequest struct {
 	Age     int64  `json:"age_ms"` // how long ago the connection ended
 	Node    string `json:"node,omitempty"`
 	At      int64  `json:"at_ms,omitempty"`      // by Node's clock; 0: unset
-	Lasted  int64  `json:"lasted_ms,omitempty"`  // how long the session was open; an older release sends 0
+	Lasted  int64  `json:"lasted_ms,omitempty"`  // how long the session was open
+	Process uint64 `json:"process,omitempty"`    // see ProcessOf
 	Retried int64  `json:"retried_ms,omitempty"` // time spent on earlier attempts to report, which Age excludes
 	Silent  bool   `json:"silent,omitempty"`     // the connection timed out, or a proxy closed it
 	Stopped bool   `json:"stopped,omitempty"`    // the agent had announced that it was stopping
@@ -33,11 +34,12 @@ type goneRequest struct {
 // ReportLost tells the control leader that an agent's connection closed at the time ended, by this node's clock.
 // silent is true if it timed out; the agent then keeps its leases until they expire.
 // drained is true if the agent announced its stop in the session; a polling worker does so in a keepalive instead.
-func (n *Directory) ReportLost(id string, ended int64, lasted time.Duration, silent, drained bool) {
+func (n *Directory) ReportLost(id string, ended int64, closed SessionInfo, silent, drained bool) {
 	if silent && n.FormatOf(spec.ControlShard) < ledger.Format3 {
 		return // a leader of an older release would end the agent's leases
 	}
-	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended, Lasted: max(lasted.Milliseconds(), 1), Silent: silent, Stopped: drained}
+	gone := goneRequest{Agent: id, Age: n.NowMillis() - ended, Node: n.ID.NodeID, At: ended,
+		Lasted: closed.AgeMillis, Process: closed.Process, Silent: silent, Stopped: drained}
 	began := time.Now()
 	request := func() goneRequest {
 		gone.Retried = time.Since(began).Milliseconds()

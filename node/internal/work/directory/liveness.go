@@ -42,8 +42,8 @@ type Sessions interface {
 	// no more often if sparing is true.
 	Due(maxTurns int, sparing bool) []string
 	Connected(agent string) bool
-	// Age returns how long an agent's session has been open, if it has one.
-	Age(agent string) (age time.Duration, connected bool)
+	// Describe returns an agent's session, if it has one.
+	Describe(agent string) (info SessionInfo, connected bool)
 	SendsKeepalives(agent string) bool
 }
 

@@ -42,7 +42,7 @@ func New(r *route.Router, formats *upgrade.Negotiator, store *resource.Store, fl
 	route.Handle(r, route.MethodTrustDays, n.historyHere)
 	route.Handle(r, route.MethodLiveness, n.seenHere)
 	route.Handle(r, route.MethodAgentGone, n.goneHere)
-	route.Handle(r, route.MethodSessions, n.sessionAgesHere)
+	route.Handle(r, route.MethodSessions, n.sessionsHere)
 	route.OnJSONNotice(r, route.NotifyLoad, func(_ uint64, s livenessReport) {
 		if s.Load != nil {
 			n.Tracker.recordLoad(s.Agent, *s.Load)

@@ -3,7 +3,11 @@ package directory
 // A closed session has a successor if another node has announced a later session, and confirms that a newer one is still
 // open. The announcement alone proves nothing: it may have arrived late, or its node may have failed since.
 //
-// Without both, the agent is lost. That includes a live agent whose announcement the control leader has missed.
+// The newer session must also be from the same process. A process that has restarted with the same agent ID would
+// otherwise keep the leases of the dead one from ending.
+//
+// Without that evidence, the agent is lost. That includes a live agent that does not identify its process, or whose
+// announcement the control leader has missed.
 //
 // The order is that in which the nodes opened the sessions. A node that handles a request long after the agent has given it
 // up thus makes the live session look older, and the agent loses its leases.
@@ -11,6 +15,8 @@ package directory
 import (
 	"cmp"
 	"context"
+	"hash/fnv"
+	"io"
 	"slices"
 	"time"
 
@@ -62,7 +68,7 @@ func (r *Tracker) lastAnnouncement(agent string) announcement {
 
 // laterAnnouncer returns the other node that has announced a session since the closed one opened, or 0.
 func (n *Directory) laterAnnouncer(d *disconnect) uint64 {
-	if d.Lasted == 0 { // a node of an older release does not say when the session opened
+	if d.Process == 0 { // a stream, or a client or node of an older release
 		return 0
 	}
 	last := n.Tracker.lastAnnouncement(d.Agent)
@@ -84,21 +90,37 @@ func (n *Directory) withoutSuccessors(list []disconnect) []disconnect {
 	}
 	ctx, cancel := context.WithTimeout(n.Ctx, n.surveyTimeout())
 	defer cancel()
-	ages := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionAgesHere)
+	sessions := route.PollWith(ctx, n.Router, nodes, route.MethodSessions, agents, n.sessionsHere)
 	now := n.NowMillis()
 	return slices.DeleteFunc(list, func(d disconnect) bool {
-		age, connected := ages[d.announcer][d.Agent]
-		return connected && now-age > d.openedMillis()
+		s := sessions[d.announcer][d.Agent]
+		return s.Process == d.Process && now-s.AgeMillis > d.openedMillis()
 	})
 }
 
-// sessionAgesHere returns the ages, in milliseconds, of the agents' sessions on this node.
-func (n *Directory) sessionAgesHere(_ context.Context, agents []string) (map[string]int64, error) {
-	ages := map[string]int64{}
+// SessionInfo describes a session for a comparison with another one.
+type SessionInfo struct {
+	AgeMillis int64  `json:"age_ms"`
+	Process   uint64 `json:"process,omitempty"` // see ProcessOf
+}
+
+// ProcessOf shortens the value of api.ProcessHeader, which may have any length. It returns 0 if there is none.
+func ProcessOf(header string) uint64 {
+	if header == "" {
+		return 0
+	}
+	h := fnv.New64a()
+	_, _ = io.WriteString(h, header) // a hash never fails
+	return h.Sum64()
+}
+
+// sessionsHere returns the agents' sessions on this node.
+func (n *Directory) sessionsHere(_ context.Context, agents []string) (map[string]SessionInfo, error) {
+	sessions := map[string]SessionInfo{}
 	for _, agent := range agents {
-		if age, connected := n.sessions.Age(agent); connected {
-			ages[agent] = age.Milliseconds()
+		if info, connected := n.sessions.Describe(agent); connected {
+			sessions[agent] = info
 		}
 	}
-	return ages, nil
+	return sessions, nil
 }

@@ -5,6 +5,7 @@ stays open until its successor has delivered an event.
 """
 
 import asyncio
+import secrets
 import time
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
@@ -23,6 +24,7 @@ class Session:
         self._cluster = cluster
         self._id = agent_id
         self._generated_id = generated_id
+        self._process = secrets.token_hex(16)  # tells a reconnection from a restart
         self._silent = AsyncExitStack()
 
     async def keep(self) -> None:
@@ -44,7 +46,7 @@ class Session:
     async def _hold(self, node: Node) -> bool:
         """Holds one connection until it ends or goes silent, and returns whether another session has replaced it."""
         path = f"/v1/agents/{quote(self._id, safe='')}/session"
-        headers = self._cluster.headers | {"X-Quorate-Keepalives": "true"}
+        headers = self._cluster.headers | {"X-Quorate-Keepalives": "true", "X-Quorate-Process": self._process}
         async with AsyncExitStack() as connection:
             response = await connection.enter_async_context(node.request("POST", path, headers, b"{}", names_port=True))
             if response.status != 200:

@@ -13,3 +13,22 @@ test("a session that receives events turns TCP keepalive off", async () => {
   await new Session(cluster, { agentId: "a", generatedId: true }, ended.signal).keep();
   assert.equal(keepAlive, false);
 });
+
+test("the sessions of one worker name the same process", async () => {
+  async function processes() {
+    const ended = new AbortController();
+    const named = [];
+    async function request(_method, _path, headers) {
+      if (named.push(headers["X-Quorate-Process"]) === 2) ended.abort();
+      return Readable.from([]);
+    }
+    const node = { request };
+    const cluster = { current: node, after: () => node, token: { current: () => "" } };
+    await new Session(cluster, { agentId: "a", generatedId: false }, ended.signal).keep();
+    return named;
+  }
+  const [first, reconnected] = await processes();
+  const [restarted] = await processes();
+  assert.equal(reconnected, first);
+  assert.notEqual(restarted, first);
+});

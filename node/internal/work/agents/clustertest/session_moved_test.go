@@ -3,6 +3,7 @@
 package clustertest_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -20,6 +22,7 @@ type movingAgent struct {
 	leader, old, next *nodetest.Node
 	keepalives        bool
 	task              string
+	process           string
 }
 
 func runMovingAgent(t *testing.T, keepalives bool, test func(a *movingAgent)) {
@@ -29,7 +32,7 @@ func runMovingAgent(t *testing.T, keepalives bool, test func(a *movingAgent)) {
 func runMovingAgentWith(t *testing.T, config func(*node.Config), keepalives bool, test func(a *movingAgent)) {
 	nodetest.Run(t, nodetest.Options{Nodes: 5, Shards: 1, Latency: time.Millisecond, Config: config}, func(t *testing.T, c *nodetest.Cluster) {
 		c.AwaitPlacement()
-		a := &movingAgent{c: c, leader: c.Leader(0), keepalives: keepalives}
+		a := &movingAgent{c: c, leader: c.Leader(0), keepalives: keepalives, process: "first"}
 		others := c.Running(a.leader, c.Leader(1))
 		a.old, a.next = others[0], others[1]
 		c.Register("w", "build:go")
@@ -49,6 +52,7 @@ func (a *movingAgent) connectFrom(host *nodetest.Host, n *nodetest.Node) (closeS
 	if err != nil {
 		t.Fatal(err)
 	}
+	request.Header.Set(api.ProcessHeader, a.process)
 	request.Header.Set(api.KeepalivesHeader, strconv.FormatBool(a.keepalives))
 	response, err := host.HTTP().Do(request)
 	if err != nil || response.StatusCode != http.StatusOK {
@@ -157,6 +161,47 @@ func TestDelayedReportEndsNoLeaseOfAMovedAgent(t *testing.T) {
 		a.c.Advance(5 * time.Second)
 		a.expect(api.AgentHealthy, true)
 	})
+}
+
+// The Go client identifies its process in each session.
+func TestReturningNodeEndsNoLeaseOfAMovedClient(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		cl := a.c.Client(client.Config{URLs: []string{a.old.URL, a.next.URL}})
+		a.c.Go(func(ctx context.Context) {
+			for ctx.Err() == nil {
+				_ = cl.Session(ctx, "w", nil, func(api.SessionEvent) {}) // it always ends with an error
+			}
+		})
+		a.c.Advance(10 * time.Second)
+		a.old.Host.Unplug()
+		a.c.Advance(22 * time.Second)
+		a.old.Host.Plug()
+		a.c.Advance(10 * time.Second)
+		a.expect(api.AgentHealthy, true)
+	})
+}
+
+func TestRestartAtAnotherNodeEndsTheLease(t *testing.T) {
+	for name, process := range map[string][2]string{"identified": {"first", "second"}, "anonymous": {}} {
+		t.Run(name, func(t *testing.T) {
+			runMovingAgent(t, true, func(a *movingAgent) {
+				a.process = process[0]
+				crash := a.connect(a.old)
+				a.c.Advance(2 * time.Second)
+				a.c.Partition(a.old)
+				crash()
+				a.c.Advance(1500 * time.Millisecond)
+				a.process = process[1]
+				defer a.connect(a.next)()
+				a.c.Advance(2500 * time.Millisecond)
+				a.c.Heal()
+				a.c.Advance(time.Second)
+				if task := a.leader.MustTask(a.task); task.State == "assigned" {
+					t.Error("the dead process still holds its task")
+				}
+			})
+		})
+	}
 }
 
 // An announcement alone does not show that the agent is alive.

@@ -3,6 +3,8 @@
 // A silent connection may still work in the other direction, where its close would pass for the worker's exit. It therefore
 // stays open until its successor has delivered an event.
 
+import { randomUUID } from "node:crypto";
+
 import { after, pause, Scope, type Signal } from "../core/timers.js";
 import type { Cluster, Node } from "../transport/cluster.js";
 
@@ -11,6 +13,7 @@ const retryMs = 200;
 
 export class Session {
   private readonly silent = new Set<Scope>();
+  private readonly process: string = randomUUID(); // tells a reconnection from a restart
 
   constructor(private readonly cluster: Cluster, private readonly agent: { agentId: string; generatedId: boolean }, private readonly ended: Signal) {}
 
@@ -37,7 +40,8 @@ export class Session {
     let cancel = (): void => {}; // a buffering proxy passes no pings, so silence counts only after the first
     try {
       const path = `/v1/agents/${encodeURIComponent(this.agent.agentId)}/session`;
-      const response = await node.request("POST", path, { ...cluster.headers, "X-Quorate-Keepalives": "true" }, "{}", scope, true);
+      const headers = { ...cluster.headers, "X-Quorate-Keepalives": "true", "X-Quorate-Process": this.process };
+      const response = await node.request("POST", path, headers, "{}", scope, true);
       const { socket } = response;
       for await (const chunk of response.setEncoding("utf8")) {
         if (silent.has(scope)) continue;
