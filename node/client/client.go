@@ -3,7 +3,6 @@ package client
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -42,7 +41,6 @@ type Client struct {
 	host       host.Node // the node in this process that the client belongs to, or nil
 
 	retired    *retiredSessions
-	process    string      // see api.ProcessHeader
 	registered atomic.Bool // an agent has registered
 	working    atomic.Bool // that agent has finished its start-up; see foreign.go
 }
@@ -121,7 +119,6 @@ func New(cfg Config) (*Client, error) {
 	}
 	c.creator = commandTask()
 	c.retired = &retiredSessions{}
-	c.process = rand.Text()
 	c.renewals = &renewalBatcher{origin: time.Now(), open: map[renewalKey]*renewalBatch{}}
 	scheme := "http"
 	if cfg.TLS != nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/quorate/quorate/node/api"
+	"github.com/quorate/quorate/node/client/internal/processid"
 )
 
 // A node takes the close of a session for the agent's exit, and ends its leases. A silent connection may still work in
@@ -98,9 +99,12 @@ func (c *Client) session(ctx, agentLife context.Context, at *endpoint, id string
 }
 
 func (c *Client) readSession(ctx context.Context, at *endpoint, id string, body []byte, on func(api.SessionEvent)) error {
-	req, err := c.request(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body, api.KeepalivesHeader, "true", api.ProcessHeader, c.process)
+	req, err := c.request(ctx, at, "POST", "/v1/agents/"+segment(id)+"/session", body, api.KeepalivesHeader, "true")
 	if err != nil {
 		return err
+	}
+	if process := processid.From(ctx); process != "" {
+		req.Header.Set(api.ProcessHeader, process)
 	}
 	resp, err := c.do(at, withSourcePort(req))
 	if err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/quorate/quorate/node/client"
 	"github.com/quorate/quorate/node/client/internal/abandon"
 	"github.com/quorate/quorate/node/client/internal/drainlog"
+	"github.com/quorate/quorate/node/client/internal/processid"
 	"github.com/quorate/quorate/node/client/internal/stopping"
 	"github.com/quorate/quorate/node/internal/inproc/host"
 )
@@ -363,7 +364,7 @@ func (w *worker) releaseUnreceived(ctx context.Context) {
 // keepSession holds a connection open. If the process dies, the cluster sees it close and does not
 // wait for the leases to expire.
 func (w *worker) keepSession(ctx context.Context, draining <-chan struct{}) {
-	ctx = stopping.With(ctx, draining)
+	ctx = processid.WithNew(stopping.With(ctx, draining))
 	for ctx.Err() == nil {
 		opened := time.Now()
 		err := w.app.client.Session(ctx, w.id, nil, func(api.SessionEvent) {})

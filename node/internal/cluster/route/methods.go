@@ -19,7 +19,7 @@ const (
 	MethodCosign    Method = 12
 	MethodPacks     Method = 13
 	MethodSteal     Method = 14 // request leases for the idle agents on the calling node
-	MethodSessions  Method = 15 // the ages of some agents' sessions on a node
+	MethodSessions  Method = 15 // some agents' sessions on a node
 	MethodRenewMany Method = 40
 
 	MethodLease Method = 238 // MethodSteal with a binary request; needs ledger format 3

@@ -68,7 +68,7 @@ func (r *Tracker) lastAnnouncement(agent string) announcement {
 
 // laterAnnouncer returns the other node that has announced a session since the closed one opened, or 0.
 func (n *Directory) laterAnnouncer(d *disconnect) uint64 {
-	if d.Process == 0 { // a stream, or a client or node of an older release
+	if d.Process == 0 { // the client has not identified its process, or the node is of an older release
 		return 0
 	}
 	last := n.Tracker.lastAnnouncement(d.Agent)

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/quorate/quorate/node"
 	"github.com/quorate/quorate/node/api"
 	"github.com/quorate/quorate/node/client"
+	"github.com/quorate/quorate/node/client/durable"
 	"github.com/quorate/quorate/node/internal/nodetest"
 )
 
@@ -163,21 +165,52 @@ func TestDelayedReportEndsNoLeaseOfAMovedAgent(t *testing.T) {
 	})
 }
 
-// The Go client identifies its process in each session.
-func TestReturningNodeEndsNoLeaseOfAMovedClient(t *testing.T) {
+func TestReturningNodeEndsNoLeaseOfAMovedDurableWorker(t *testing.T) {
 	runMovingAgent(t, true, func(a *movingAgent) {
-		cl := a.c.Client(client.Config{URLs: []string{a.old.URL, a.next.URL}})
-		a.c.Go(func(ctx context.Context) {
-			for ctx.Err() == nil {
-				_ = cl.Session(ctx, "w", nil, func(api.SessionEvent) {}) // it always ends with an error
-			}
+		app := newApp(a.c, a.c.Client(client.Config{URLs: []string{a.old.URL, a.next.URL}}))
+		var starts atomic.Int32
+		durable.Task(app, "hold:it", func(ctx context.Context, _ any) (any, error) {
+			starts.Add(1)
+			<-ctx.Done()
+			return nil, ctx.Err()
 		})
+		a.c.Go(func(ctx context.Context) { _ = app.Run(ctx, durable.RunConfig{Drain: -1}) })
+		id := a.c.Submit(api.TaskSpec{Action: "hold", Target: "it", LeaseSeconds: 3600})
 		a.c.Advance(10 * time.Second)
 		a.old.Host.Unplug()
 		a.c.Advance(22 * time.Second)
 		a.old.Host.Plug()
 		a.c.Advance(10 * time.Second)
-		a.expect(api.AgentHealthy, true)
+		if task := a.leader.MustTask(id); starts.Load() != 1 || task.LastError != "" {
+			a.c.T().Errorf("the task started %d times (%s), want once", starts.Load(), task.LastError)
+		}
+	})
+}
+
+// A client can outlive a run of its agent, so its sessions do not count as those of one process.
+func TestRestartOnTheSameClientEndsTheLease(t *testing.T) {
+	runMovingAgent(t, true, func(a *movingAgent) {
+		cl := a.c.Client(client.Config{URLs: []string{a.old.URL, a.next.URL}})
+		run := func(ctx context.Context) {
+			for ctx.Err() == nil {
+				_ = cl.Session(ctx, "w", nil, func(api.SessionEvent) {}) // it always ends with an error
+			}
+		}
+		first, stop := context.WithCancel(a.c.T().Context())
+		a.c.Go(func(context.Context) { run(first) })
+		a.c.Advance(10 * time.Second)
+		a.old.Host.Unplug()
+		stop()
+		if _, err := cl.Register(a.c.T().Context(), a.c.Manifest("w", "build:go")); err != nil { // moves the client
+			a.c.T().Fatal(err)
+		}
+		a.c.Go(run)
+		a.c.Advance(2 * time.Second)
+		a.old.Host.Plug()
+		a.c.Advance(2 * time.Second)
+		if task := a.leader.MustTask(a.task); task.State == "assigned" {
+			a.c.T().Error("the stopped run still holds its task")
+		}
 	})
 }
 
