@@ -57,7 +57,7 @@ func (s *scenario) serveAs(c *client.Client, m api.Manifest, handle handler) {
 }
 
 // lostLease has the codes with which the cluster refuses a former holder.
-var lostLease = []string{"stale_lease", "task_not_held", "task_finished", "cancelled", "deadline_passed", "bad_state", "result_rejected"}
+var lostLease = []string{"stale_lease", "task_not_held", "task_in_doubt", "task_finished", "cancelled", "deadline_passed", "bad_state", "result_rejected"}
 
 // settle ends the attempt.
 func (a *attempt) settle(outcome api.Settlement) {
