@@ -150,7 +150,8 @@ func (l *Load) startWorker(ctx context.Context) {
 	l.stopWorkers = append(l.stopWorkers, stop)
 	l.checks.Checked("crash")
 	l.goWithClient(&l.workers, func(c *client.Client) {
-		app, err := durable.New(durable.Config{Client: c})
+		// The check of limits assumes that a partition ends no lease of a live worker.
+		app, err := durable.New(durable.Config{Client: c, IdentifyProcess: true})
 		if err == nil {
 			l.declare(app)
 			err = app.Run(ctx, durable.RunConfig{})

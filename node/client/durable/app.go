@@ -45,6 +45,9 @@ type Config struct {
 	// DisableUnwindWaits keeps a step's function running while an inner step waits for a budget, a pause or an approval,
 	// until the task's other steps have finished. The function then keeps its locks, so steps that share one can deadlock.
 	DisableUnwindWaits bool
+	// IdentifyProcess lets a worker that has reconnected keep its leases when a partitioned node returns and sees the old
+	// connection close. If the worker crashes and its new node is frozen, its leases can end about 0.1 s later.
+	IdentifyProcess bool
 }
 
 func strictByDefault() bool { return os.Getenv("QUORATE_STRICT") == "1" }
@@ -61,6 +64,7 @@ type App struct {
 	*reporter
 
 	disableUnwindWaits bool
+	identifyProcess    bool
 
 	testVersion string // makes each app other code for the test runner
 
@@ -85,6 +89,7 @@ func New(cfg Config) (app *App, err error) {
 	app.publicURL = cmp.Or(cfg.PublicURL, os.Getenv(publicURLVariable))
 	app.isOutage = cfg.IsOutage
 	app.disableUnwindWaits = cfg.DisableUnwindWaits
+	app.identifyProcess = cfg.IdentifyProcess
 	app.middleware = slices.Clone(cfg.Middleware)
 	app.strict = cfg.Strict || strictByDefault()
 	app.mu.performers = map[string]performer{}

@@ -364,7 +364,10 @@ func (w *worker) releaseUnreceived(ctx context.Context) {
 // keepSession holds a connection open. If the process dies, the cluster sees it close and does not
 // wait for the leases to expire.
 func (w *worker) keepSession(ctx context.Context, draining <-chan struct{}) {
-	ctx = processid.WithNew(stopping.With(ctx, draining))
+	ctx = stopping.With(ctx, draining)
+	if w.app.identifyProcess {
+		ctx = processid.WithNew(ctx)
+	}
 	for ctx.Err() == nil {
 		opened := time.Now()
 		err := w.app.client.Session(ctx, w.id, nil, func(api.SessionEvent) {})

@@ -91,6 +91,8 @@ class App:
         public_url: Where other services reach the nodes, for the URLs of `t.callback`. Default: QUORATE_PUBLIC_URL.
         unwind_waits: Whether a step that must wait for a budget, a pause or an approval is cancelled while other steps run,
             which releases its locks. With False, its call stays pending until they finish, so a shared lock can deadlock.
+        identify_process: Whether a worker that has reconnected keeps its leases when a partitioned node returns and sees the
+            old connection close. If the worker crashes and its new node is frozen, its leases can end about 0.1 s later.
     """
 
     def __init__(
@@ -109,6 +111,7 @@ class App:
         middleware: Sequence[Middleware] = (),
         public_url: str | None = None,
         unwind_waits: bool = True,
+        identify_process: bool = False,
     ) -> None:
         if is_outage is not None and (not callable(is_outage) or isinstance(is_outage, type) or is_async(is_outage)):
             raise TypeError(f"is_outage is {is_outage!r}; use a plain function of the error that returns True, False or None")
@@ -117,6 +120,7 @@ class App:
         self._is_outage = is_outage
         self._middleware = tuple(middleware)
         self._unwind_waits = unwind_waits
+        self._identify_process = identify_process
         self._public_url = checked_public_url(public_url) if public_url else os.environ.get("QUORATE_PUBLIC_URL", "")
         if patience is None:
             text = os.environ.get("QUORATE_PATIENCE") or "30s"
@@ -460,6 +464,7 @@ class App:
             middleware=self._middleware,
             public_url=self._public_url,
             unwind_waits=self._unwind_waits,
+            identify_process=self._identify_process,
         )
         worker = Worker(self._link.cluster, dict(self._handlers), options, asyncio.get_running_loop())
         self._workers.add(worker)

@@ -20,11 +20,11 @@ RETRY_SECONDS = 0.2
 
 
 class Session:
-    def __init__(self, cluster: Cluster, agent_id: str, generated_id: bool) -> None:
+    def __init__(self, cluster: Cluster, agent_id: str, generated_id: bool, identify_process: bool = False) -> None:
         self._cluster = cluster
         self._id = agent_id
         self._generated_id = generated_id
-        self._process = secrets.token_hex(16)  # tells a reconnection from a restart
+        self._process_header = {"X-Quorate-Process": secrets.token_hex(16)} if identify_process else {}
         self._silent = AsyncExitStack()
 
     async def keep(self) -> None:
@@ -46,7 +46,7 @@ class Session:
     async def _hold(self, node: Node) -> bool:
         """Holds one connection until it ends or goes silent, and returns whether another session has replaced it."""
         path = f"/v1/agents/{quote(self._id, safe='')}/session"
-        headers = self._cluster.headers | {"X-Quorate-Keepalives": "true", "X-Quorate-Process": self._process}
+        headers = self._cluster.headers | {"X-Quorate-Keepalives": "true"} | self._process_header
         async with AsyncExitStack() as connection:
             response = await connection.enter_async_context(node.request("POST", path, headers, b"{}", names_port=True))
             if response.status != 200:

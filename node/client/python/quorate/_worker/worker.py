@@ -55,6 +55,7 @@ class WorkerOptions:
     middleware: tuple[Middleware, ...] = ()
     public_url: str = ""
     unwind_waits: bool = True
+    identify_process: bool = False
 
 
 class Worker:
@@ -92,7 +93,8 @@ class Worker:
         declaring = asyncio.create_task(self._keep_declaring(registration.result()))
         log.info("agent %s is ready for %s", self._id, ", ".join(self._handlers))
         self._cluster.has_worker = True
-        session = asyncio.create_task(Session(self._cluster, self._id, self._options.generated_id).keep())
+        connection = Session(self._cluster, self._id, self._options.generated_id, self._options.identify_process)
+        session = asyncio.create_task(connection.keep())
         poller = asyncio.create_task(self._poll())
         monitor = asyncio.create_task(self._abandoned.monitor(self._stop_hung))
         keepalives = asyncio.create_task(self._send_keepalives())

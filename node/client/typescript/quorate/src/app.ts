@@ -34,6 +34,7 @@ export class App {
   private readonly cluster: Cluster;
   private readonly fleet?: string;
   private readonly outageWaitMs: number;
+  private readonly identifyProcess?: boolean;
   private readonly extensions: Extensions;
   private readonly performers = new Map<string, Performer>();
   private readonly declarations: Pick<Declaration<unknown, unknown>, "publish">[] = [];
@@ -44,6 +45,7 @@ export class App {
   constructor(options: AppOptions = {}) {
     requireKnown(options, [
       "api", "token", "ca", "login", "fleet", "patience", "discover", "logger", "strict", "outageWait", "isOutage", "middleware", "publicUrl", "unwindWaits",
+      "identifyProcess",
     ]);
     const { isOutage, middleware = [], unwindWaits } = options;
     if (isOutage !== undefined && typeof isOutage !== "function") throw new TypeError(`isOutage must be a function of the error, not ${typeName(isOutage)}`);
@@ -54,6 +56,7 @@ export class App {
     this.cluster = new Cluster(resolve(options), patienceMs, options.discover ?? true, options.logger ?? console);
     this.cluster.strict = options.strict ?? process.env.QUORATE_STRICT === "1";
     this.fleet = options.fleet;
+    this.identifyProcess = options.identifyProcess;
     this.outageWaitMs = milliseconds(options.outageWait ?? 0);
   }
 
@@ -148,6 +151,7 @@ export class App {
     const worker = new Worker(this.cluster, new Map(this.performers), {
       agentId: agentId || `${name || hostname().replace(/[^\w.-]/g, "-")}-${randomBytes(6).toString("hex")}`,
       generatedId: !agentId, fleet: this.fleet, name, version, slots, drainMs: milliseconds(drain), extensions: this.extensions,
+      identifyProcess: this.identifyProcess,
       code: codeDigest([version ?? "", ...this.handlers.map(({ source }) => source)], process.argv[1]),
       declarations: this.handlers.map(({ declared }) => declared),
       publish: async (stopped) => { for (const task of this.declarations) await task.publish(stopped); },

@@ -167,7 +167,10 @@ func TestDelayedReportEndsNoLeaseOfAMovedAgent(t *testing.T) {
 
 func TestReturningNodeEndsNoLeaseOfAMovedDurableWorker(t *testing.T) {
 	runMovingAgent(t, true, func(a *movingAgent) {
-		app := newApp(a.c, a.c.Client(client.Config{URLs: []string{a.old.URL, a.next.URL}}))
+		app, err := durable.New(durable.Config{Client: a.c.Client(client.Config{URLs: []string{a.old.URL, a.next.URL}}), IdentifyProcess: true})
+		if err != nil {
+			a.c.T().Fatal(err)
+		}
 		var starts atomic.Int32
 		durable.Task(app, "hold:it", func(ctx context.Context, _ any) (any, error) {
 			starts.Add(1)

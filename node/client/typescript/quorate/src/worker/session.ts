@@ -15,7 +15,11 @@ export class Session {
   private readonly silent = new Set<Scope>();
   private readonly process: string = randomUUID(); // tells a reconnection from a restart
 
-  constructor(private readonly cluster: Cluster, private readonly agent: { agentId: string; generatedId: boolean }, private readonly ended: Signal) {}
+  constructor(
+    private readonly cluster: Cluster,
+    private readonly agent: { agentId: string; generatedId: boolean; identifyProcess?: boolean },
+    private readonly ended: Signal,
+  ) {}
 
   async keep(): Promise<void> {
     const { cluster, ended, agent } = this;
@@ -40,7 +44,8 @@ export class Session {
     let cancel = (): void => {}; // a buffering proxy passes no pings, so silence counts only after the first
     try {
       const path = `/v1/agents/${encodeURIComponent(this.agent.agentId)}/session`;
-      const headers = { ...cluster.headers, "X-Quorate-Keepalives": "true", "X-Quorate-Process": this.process };
+      const headers: Record<string, string> = { ...cluster.headers, "X-Quorate-Keepalives": "true" };
+      if (this.agent.identifyProcess) headers["X-Quorate-Process"] = this.process;
       const response = await node.request("POST", path, headers, "{}", scope, true);
       const { socket } = response;
       for await (const chunk of response.setEncoding("utf8")) {

@@ -26,6 +26,7 @@ const keepaliveMs = 5000;
 export interface WorkerOptions {
   agentId: string;
   generatedId: boolean;
+  identifyProcess?: boolean;
   fleet?: string;
   name?: string;
   version?: string;
