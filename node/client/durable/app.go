@@ -45,8 +45,8 @@ type Config struct {
 	// DisableUnwindWaits keeps a step's function running while an inner step waits for a budget, a pause or an approval,
 	// until the task's other steps have finished. The function then keeps its locks, so steps that share one can deadlock.
 	DisableUnwindWaits bool
-	// IdentifyProcess lets a worker that has reconnected keep its leases when a partitioned node returns and sees the old
-	// connection close. If the worker crashes and its new node is frozen, its leases can end about 0.1 s later.
+	// IdentifyProcess lets a worker that has reconnected keep its leases when a frozen or partitioned node returns and sees
+	// the old connection close. While a node is frozen, a crashed worker's leases can end about 0.1 s later.
 	IdentifyProcess bool
 }
 

@@ -91,8 +91,8 @@ class App:
         public_url: Where other services reach the nodes, for the URLs of `t.callback`. Default: QUORATE_PUBLIC_URL.
         unwind_waits: Whether a step that must wait for a budget, a pause or an approval is cancelled while other steps run,
             which releases its locks. With False, its call stays pending until they finish, so a shared lock can deadlock.
-        identify_process: Whether a worker that has reconnected keeps its leases when a partitioned node returns and sees the
-            old connection close. If the worker crashes and its new node is frozen, its leases can end about 0.1 s later.
+        identify_process: Whether a worker that has reconnected keeps its leases when a frozen or partitioned node returns and
+            sees the old connection close. While a node is frozen, a crashed worker's leases can end about 0.1 s later.
     """
 
     def __init__(

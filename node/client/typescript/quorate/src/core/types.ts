@@ -43,8 +43,8 @@ export interface AppOptions {
   /** Whether a step's call that must wait for a budget, a pause or an approval throws, which releases the step's locks.
    * With false, it stays pending until the other steps have finished, so a shared lock can deadlock. Default: true. */
   unwindWaits?: boolean;
-  /** Whether a worker that has reconnected keeps its leases when a partitioned node returns and sees the old connection
-   * close. If the worker crashes and its new node is frozen, its leases can end about 0.1 s later. Default: false. */
+  /** Whether a worker that has reconnected keeps its leases when a frozen or partitioned node returns and sees the old
+   * connection close. While a node is frozen, a crashed worker's leases can end about 0.1 s later. Default: false. */
   identifyProcess?: boolean;
 }
 
