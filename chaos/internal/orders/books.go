@@ -60,6 +60,15 @@ func (a *account) charge(key string) {
 	a.charges = append(a.charges, &charge{key: key})
 }
 
+// expectNoRefund reports an undo that has overtaken its step. The audit would miss it after a later restore.
+func (a *account) expectNoRefund() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.refunds) > 0 && !a.inDoubt {
+		a.reportLocked("books", "is refunded before its charge")
+	}
+}
+
 // charged reports whether an effect has happened.
 func (a *account) charged(key string) bool {
 	a.mu.Lock()

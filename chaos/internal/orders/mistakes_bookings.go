@@ -44,6 +44,7 @@ func (t *till) book(ctx context.Context, p payment) (receipt string, err error) 
 		}
 		time.Sleep(bookingLatency) // no cancellation recalls a request
 		if first {
+			a.expectNoRefund()
 			a.charge(p.Account)
 		}
 		return p.Account, nil
