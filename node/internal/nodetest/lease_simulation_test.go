@@ -22,7 +22,7 @@ import (
 // To save time, odd seeds omit the slow follower, and even seeds the lost responses.
 var leaseFaults = map[string]func(s *simulation, leader, follower *nodetest.Node){
 	"leader crash":   func(s *simulation, leader, _ *nodetest.Node) { s.kill(leader, s.upTo(3*time.Second)) },
-	"follower crash": func(s *simulation, _, follower *nodetest.Node) { s.kill(follower, s.upTo(time.Second)) },
+	"follower crash": (*simulation).crashAfterGrant,
 	"clocks":         func(s *simulation, leader, _ *nodetest.Node) { s.restartAllWithWrongClocks(leader, 2*time.Second) },
 	"stalls":         (*simulation).stallRepeatedly,
 	"lost responses": func(s *simulation, leader, _ *nodetest.Node) { s.loseResponses(leader, 0) },
@@ -52,7 +52,8 @@ func TestLeaseSimulation(t *testing.T) {
 		defer printDiskChecks(c)
 		s.beginEra()
 		defer s.endEra()
-		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs(), c.BusyTransport())
+		s.grants = &grantWatcher{next: c.BusyTransport(), hosts: make(chan string)}
+		s.payments = chaos.StartPayments(t.Context(), seed, c.URLs(), s.grants)
 		defer s.checkPromises()
 		s.startModel(seed, !secure)
 		defer s.checkModel()

@@ -53,6 +53,7 @@ type simulation struct {
 	c        *nodetest.Cluster
 	load     *chaos.Orders
 	payments *chaos.Payments
+	grants   *grantWatcher // only in the lease simulation
 	delivery *chaos.Delivery
 	model    model
 	rng      *rand.Rand
