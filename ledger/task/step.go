@@ -305,7 +305,7 @@ type stepSet struct {
 	open      []openStep
 	parents   []parentStep
 	earliest  int64          // see Tasks.earliest
-	lost      []string       // steps that childLost deleted, and that the holder may still take for open
+	lost      []string       // steps that childLost deleted or repeatCall closed, and that the holder may still take for open
 	history   *StepHistory   // nil if it is zero
 	recovery  *Recovery      // may be nil if it is zero
 	run       *KeyedRun      // nil unless the task is a run of a key, or a fork of one

@@ -293,6 +293,11 @@ func (t *Tasks) repeatCall(i uint32, e *entry, s *Step, c *ChildReport) {
 	t.runAgainFor(i, e, s)
 }
 
+// mustRepeat reports whether repeatCall has closed a step that the task's holder may still take for open.
+func (e *entry) mustRepeat(s *Step) bool {
+	return s.Unreached && s.Undone && slices.Contains(e.steps.lost, s.Name)
+}
+
 // judgeClaim handles a claim at its child.
 func (t *Tasks) judgeClaim(c *UndoClaim) {
 	next := *c

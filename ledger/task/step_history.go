@@ -188,6 +188,8 @@ func (t *Tasks) hasLaterSignal(e *entry, s *Step) bool {
 // reach handles a holder's request for a step that exists.
 func (t *Tasks) reach(i uint32, e *entry, s *Step, n *NewStep) {
 	switch {
+	case t.journal.Rules >= shard.Format9 && e.mustRepeat(s):
+		return // a late copy of the call would turn the closed step into a failure
 	case s.Unreached:
 		s.Unreached, s.Rewound, s.Fingerprint = false, false, cmp.Or(n.Fingerprint, s.Fingerprint)
 		s.Resume, s.Restart = false, false

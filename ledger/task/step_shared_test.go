@@ -339,6 +339,42 @@ func TestCallDuringAnUndoIsRepeated(t *testing.T) {
 	})
 }
 
+// A node can propose a call twice, for example after a change of leader. The second copy may arrive after the undo.
+func TestSecondCopyOfACallKeepsItRepeatable(t *testing.T) {
+	for _, when := range []string{"under format 8", "while running", "after a suspension", "while suspended"} {
+		t.Run(when, func(t *testing.T) {
+			eachSharingWorld(t, func(w sharingWorld) {
+				released := when == "under format 8"
+				if released {
+					w.apply(1, &shard.Format{Version: shard.Format8})
+					w.apply(2, &shard.Format{Version: shard.Format8})
+				} else {
+					w.adoptFormat9()
+				}
+				a, b := w.workflow(), w.workflow()
+				w.declareUndo(a, "pay")
+				effect := w.perform(a, "pay")
+				w.do(a, &Cancel{ID: a})
+				call := &SaveSteps{Claim: w.claim(b), Steps: []NewStep{{Name: "pay", Kind: StepChild, Child: effect, Effect: true}}}
+				suspend := &Suspend{Claim: call.Claim, Names: []string{"pay"}, Need: 1}
+				w.do(b, call)
+				if when == "while suspended" {
+					w.do(b, suspend)
+				}
+				w.runUndos()
+				if when == "after a suspension" {
+					w.do(b, suspend)
+				}
+
+				w.apply(b.Shard(), call)
+				if s := w.step(b, "pay"); s.Unreached == released || s.Rewound == released {
+					w.t.Fatalf("the step is %+v, want Unreached and Rewound to be %t", s, !released)
+				}
+			})
+		})
+	}
+}
+
 func TestUndoOfPartlySharedWorkFailsTheRollback(t *testing.T) {
 	eachSharingWorld(t, func(w sharingWorld) {
 		a, b := w.workflow(), w.workflow()
